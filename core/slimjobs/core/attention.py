@@ -48,6 +48,7 @@ class AttentionKind(StrEnum):
 @added(5)
 @added(9, "alias", "similar_count", "failing_schedules", "newest_failing", "make_up_command", optional=True)
 @added(10, "orchestrator_message", optional=True)
+@added(11, "missing", "under_way", "dismiss_command", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -79,11 +80,17 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     failing_schedules: int = 0
     """For a failure: how many of the job's schedules have one that is not settled."""
     newest_failing: str = ""
-    """The alias, or else the id, of the failing schedule that began to fail last."""
+    """The alias, or else the id, of the failing schedule that has failed last."""
     make_up_command: str = ""
-    """Makes up for all that the job's schedules owe. Empty unless several of them need a run."""
+    """Repeats all the job's missing work. Empty unless several items need a run."""
     orchestrator_message: str = ""
     """Continues `text` for the callers who may read it."""
+    missing: int = 0
+    """For missing work: the number of items, except in paused schedules."""
+    under_way: int = 0
+    """How many of them an unfinished run or the leader is going to do."""
+    dismiss_command: str = ""
+    """Gives them up."""
 
     @property
     def is_fault(self) -> bool:

@@ -44,6 +44,8 @@ from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.schedules.tables import Schedules
 from slimjobs.projections.views import Restriction, RunStatus
+from slimjobs.projections.work.failed_runs import FailedRuns
+from slimjobs.projections.work.given_up import GivenUpWork
 from slimjobs.projections.work.outages import Outage
 from slimjobs.projections.work.outcomes import OutcomeTable
 from slimjobs.projections.work.owed import OwedTable
@@ -85,6 +87,7 @@ class Version(msgspec.Struct):
 @added(8, "previous_failure")
 @added(10, "is_requested")
 @added(11, "external", optional=True)
+@added(11, "work")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -116,6 +119,8 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     is_requested: bool = False
     """See `Run`."""
     external: bool | None = None
+    work: bytes = b""
+    """See `Run`."""
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -201,6 +206,7 @@ def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
     return since if queued.place_due_at is None else min(since, queued.place_due_at)
 
 
+@added(11, "work")
 @added(10, "is_requested")
 @added(9, "has_result", "has_newer_success")
 @added(7, "first_try", "tried_ms")
@@ -256,7 +262,9 @@ class Run(msgspec.Struct, array_like=True):
     has_newer_success: bool = False
     """A newer run with the same `ReplaceQueued` key has succeeded while this one is active. Its end clears this."""
     is_requested: bool = False
-    """A caller has asked for its scheduled time, by a make-up or a retry. Its further tries inherit this."""
+    """Only at event level 10: a caller has asked for its scheduled time, by a make-up or a retry."""
+    work: bytes = b""
+    """The digest of the work that it has taken over from its parent, or from a run that it repeats."""
 
     def set_input(self, overrides: Overrides, path: str) -> None:
         """Replace the overrides and the path, which its first event has too."""
@@ -610,6 +618,7 @@ class State:
     - `removed_jobs`: those whose runtime schedules may start another program (see `definitions.removed_jobs`)
     - `intended`: for each job, when each kind of its notices was last marked as intended (see `work.intended`)
     - `skipped_times`: those that have no run, by schedule (see `work.skipped_times`); `outages`: the latest is last
+    - `failed_runs`: by definition (see `work.failed_runs`); `given_up`: by a fault's key (see `work.given_up`)
     - `removed_times`: the missing times of declared schedules that are gone, by job (see `work.removed_times`)
     - `dismissed_runs`: the make-ups that were queued when their times were dismissed. The leader cancels them
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
@@ -680,6 +689,8 @@ class State:
         self.intended: dict[str, dict[str, int]] = {}
         self.work = OutcomeTable()
         self.owed = OwedTable()
+        self.failed_runs: dict[str, FailedRuns] = {}
+        self.given_up: dict[str, GivenUpWork] = {}
         self.skipped_times: dict[ScheduleId, bytes] = {}
         self.removed_times: dict[str, RemovedTimes] = {}
         self.dismissed_runs: dict[RunId, None] = {}

@@ -25,7 +25,7 @@ GROWTH_LEVEL: Final = 8
 
 
 def failure_key(job: str) -> str:
-    """The key of the fault that a job's failures cause."""
+    """The key of the fault that a job's missing work causes."""
     return f"RunFailed/{job}"
 
 
@@ -67,12 +67,13 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @event_part(
     archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command "
-    "schedule failing_schedules make_up_command"
+    "schedule failing_schedules make_up_command dismiss_command further_schedules"
 )
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
 @added(8, "schedule", "failing_schedules", optional=True)
 @added(9, "make_up_command", optional=True)
+@added(11, "dismiss_command", "further_schedules", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -101,7 +102,11 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     failing_schedules: int = 0
     """How many of the job's schedules have a failure that is not settled."""
     make_up_command: str = ""
-    """Makes up for all that the job's schedules owe. Empty unless several of them need a run."""
+    """Repeats all the job's missing work. Empty unless several items need a run."""
+    dismiss_command: str = ""
+    """Gives up the missing work that the fault is about."""
+    further_schedules: tuple[ScheduleId, ...] = ()
+    """Like `schedule`, for a few more."""
 
 
 @event_part(archive="count listed")
@@ -113,9 +118,12 @@ class FaultList(msgspec.Struct, frozen=True, array_like=True, gc=False):
     listed: tuple[Fault, ...] = ()
 
 
-@event_part(archive="key kind job text nodes schedule ended_at has_returned failing_schedules peak_failures peak_at")
+@event_part(
+    archive="key kind job text nodes schedule ended_at has_returned failing_schedules peak_failures peak_at seen_at"
+)
 @added(FAULTS_LEVEL)
 @added(GROWTH_LEVEL, "failing_schedules", "peak_failures", "peak_at")
+@added(11, "seen_at", optional=True)
 class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What is remembered of a `Fault` until a day after its end, or an hour if it has no job."""
 
@@ -127,16 +135,18 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     nodes: tuple[str, ...] = ()
     """The nodes on which the fault was last seen. Empty for a fault that follows from the log."""
     schedule: ScheduleId | None = None
-    """The schedule that was skipped. An edit changes the schedule's id, but not the fault's `key`."""
+    """The schedule that the text is about."""
     ended_at: int | None = None
     has_returned: bool = False
     """Whether the fault came back while its end was remembered."""
     failing_schedules: int | None = None
-    """The most in the last day's messages, or with `CatchUpSeconds` the most missing times. None: not recorded."""
+    """The most missing scheduled work in the last day's messages. None: not recorded."""
     peak_failures: int = 0
     """The most failed triggered runs that a recent message has counted."""
     peak_at: int | None = None
     """When that message was written."""
+    seen_at: int = 0
+    """When the fault began or returned. Late work counts as done only if the job has succeeded since."""
 
     @property
     def is_held_back(self) -> bool:

@@ -396,6 +396,14 @@ class RunGone(msgspec.Struct, frozen=True, array_like=True, tag=29, gc=False):
     may_have_started: bool = False
 
 
+@event("FailuresExpired", archive="before")
+@added(11)
+class FailuresExpired(msgspec.Struct, frozen=True, array_like=True, tag=36, gc=False):
+    """The triggered runs that failed before this time (Unix ms) are given up, since the retention has ended."""
+
+    before: int
+
+
 @event("RunsExpired", archive="runs>RunExpired")
 class RunsExpired(msgspec.Struct, frozen=True, array_like=True, tag=30, gc=False):
     """Ended runs left the lists, because their time to live passed or newer ones replaced them."""
@@ -440,6 +448,7 @@ AnyRunEvent = (
     | RunDeleted
     | RunGone
     | RunsExpired
+    | FailuresExpired
     | KeyUsed
     | FollowUpEnqueued
     | FollowUpDropped

@@ -75,7 +75,7 @@ METRICS: Final = (
         G,
         LOG,
         BY_DEFINITION,
-        "Failed and skipped times that still lack a success, except in paused schedules. Only with `CatchUpSeconds`.",
+        "Items of missing work, as in `slimjobs missing`, except in paused schedules.",
     ),
     Metric("requeued_total", C, LOG, BY_DEFINITION, "Failed runs that got another try. They also count as failures."),
     Metric("requeues_dropped_total", C, LOG, BY_DEFINITION, "Failed runs whose next try found no room in the queue."),

@@ -15,6 +15,7 @@ from slimjobs.projections.queues.slots import set_predecessors
 from slimjobs.projections.runs.tables import keep_finished
 from slimjobs.projections.state import EFFECTS, ClockState, Condition, State, unpack_finished
 from slimjobs.projections.topic import SnapshotTable, Topic, UnexpectedEvent, mapping_table, no_change
+from slimjobs.projections.work import list_upgrade
 from slimjobs.projections.work.catch_up import note_lost_events
 
 FORMER_MEMBERS_KEPT: Final = 1_000
@@ -70,6 +71,7 @@ def _archive_forgotten(state: State, event: ArchiveForgotten) -> None:
 
 def _level_raised(state: State, event: cluster.LevelRaised) -> None:
     note_level(state, event.level)
+    list_upgrade.note_level(state, event.level)
     state.level = event.level
 
 

@@ -16,7 +16,7 @@ from slimjobs.projections.definitions.removed_jobs import REMOVED_JOBS_LEVEL, Re
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import JOB_REMOVED_LEVEL, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work import removed_time_folds
+from slimjobs.projections.work import failed_run_folds, removed_time_folds
 
 
 def is_left_behind(state: State, schedule: Schedule) -> bool:
@@ -36,6 +36,7 @@ def note_removed_definition(state: State, job: str, former: Definition) -> None:
         for schedule in state.schedules.of(job):
             schedule.job_removed = True
         removed_time_folds.give_up(state, job, GivenUp.REMOVED)
+        failed_run_folds.give_up(state, job, None, GivenUp.REMOVED)
     elif state.level >= REMOVED_JOBS_LEVEL:
         _add_row(state, job, former)
 

@@ -26,7 +26,9 @@ from slimjobs.eventlog.events.faults import (
 )
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.utc import DAY_MS
 from slimjobs.projections.notifications.tables import SentValue
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 
 FAILING_JOBS_KEPT: Final = 300
 """The most job names whose last failure is kept.
@@ -38,6 +40,7 @@ There may be 10,000 names with a schedule, so the oldest failure is forgotten fi
 @added(FAULTS_LEVEL)
 @added(7, "parameters", "unreported_since")
 @added(8, "schedule", "triggered")
+@added(LIST_LEVEL, "follows_quiet_day")
 class JobFailures(msgspec.Struct, array_like=True, gc=False):
     """The last final failure under one job name, and how many failures no message has counted yet."""
 
@@ -51,6 +54,8 @@ class JobFailures(msgspec.Struct, array_like=True, gc=False):
     """The schedule of `last`, if that has an alias."""
     triggered: int = 0
     """How many of the unreported failures were of runs that no schedule was waiting for, such as triggered ones."""
+    follows_quiet_day: bool = False
+    """One of the unreported failures came a day or more after the failure before it."""
 
 
 @added(FAULTS_LEVEL)
@@ -99,6 +104,7 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         is_triggered: bool,
     ) -> None:
         """Make `run` the job's last failure. If a webhook gets alerts, also count it as unreported."""
+        follows_quiet_day = job not in self.failures or run.ended_at - self.failures[job].last.ended_at >= DAY_MS
         row = self.failures.pop(job, None) or JobFailures(run)  # it is inserted again below, as the newest
         row.last = run
         row.parameters = parameters
@@ -111,6 +117,8 @@ class ReportedFaults(msgspec.Struct, array_like=True):
             row.unreported += 1
             if level >= GROWTH_LEVEL and is_triggered:
                 row.triggered += 1
+            if level >= LIST_LEVEL and follows_quiet_day:
+                row.follows_quiet_day = True
         self.failures[job] = row
         if len(self.failures) > FAILING_JOBS_KEPT:
             oldest = next(iter(self.failures))
@@ -129,6 +137,7 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         for job in event.counted:
             self.failures[job].unreported = 0
             self.failures[job].triggered = 0
+            self.failures[job].follows_quiet_day = False
 
     def note_message(self, webhooks: tuple[str, ...], written_at: int, follows_loss: bool) -> None:
         """Note an alert for these webhooks. If it `follows_loss`, it lists all faults again after a missed alert."""
@@ -154,6 +163,6 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         for key, fault in self.by_key.items():
             ended_at = fault.ended_at and min(fault.ended_at, at)
             peak_at = fault.peak_at and min(fault.peak_at, at)
-            self.by_key[key] = replace(fault, ended_at=ended_at, peak_at=peak_at)
+            self.by_key[key] = replace(fault, ended_at=ended_at, peak_at=peak_at, seen_at=min(fault.seen_at, at))
         for failures in self.failures.values():
             failures.unreported_since = failures.unreported_since and min(failures.unreported_since, at)

@@ -30,11 +30,11 @@ from slimjobs.eventlog.events.schedules import MakeUpGivenUp
 from slimjobs.projections.notifications import skip_folds, tables, undone_folds
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import JobHealth
-from slimjobs.projections.notifications.parameters import aliases_to_send, parameters_of_faults
+from slimjobs.projections.notifications.parameters import aliases_of_faults, parameters_of_faults
 from slimjobs.projections.notifications.undone import UndoneList
 from slimjobs.projections.state import State
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table, one_per_block
-from slimjobs.projections.work import outage_folds
+from slimjobs.projections.work import given_up_folds, outage_folds
 
 
 def webhooks_in_use(state: State) -> dict[str, str]:
@@ -68,6 +68,7 @@ def _mark_recovered(state: State, event: JobRecovered) -> None:
 def _update_reported_faults(state: State, event: FaultsChanged) -> None:
     state.faults.update(event)
     undone_folds.note_report(state, event)
+    given_up_folds.forget_ended(state)
     outage_folds.note_webhooks(state, event)
 
 
@@ -75,7 +76,6 @@ def _add_fault_message(state: State, event: FaultMessageQueued) -> None:
     """The leader has written an alert. This adds it as a pending notification to each webhook that the event names."""
     state.faults.note_message(event.webhooks, event.written_at, event.follows_loss)
     outage_folds.note_message(state, event)
-    faults = (*event.began.listed, *event.ended.listed, *event.ongoing.listed, *event.notices.listed)
     notification = tables.Notification(
         job="",
         outcome=NotifyOutcome.FAULTS,
@@ -84,7 +84,7 @@ def _add_fault_message(state: State, event: FaultMessageQueued) -> None:
         details=replace(event, webhooks=()),  # each webhook stores a copy, which need not list the receivers
         output_lines=event.output_lines,
         parameters=parameters_of_faults(state, event),
-        aliases=aliases_to_send(state, (each.schedule for each in faults)),
+        aliases=aliases_of_faults(state, event),
     )
     for webhook in event.webhooks:
         state.notifications.add(webhook, notification, state.cluster, state.index, state.at)

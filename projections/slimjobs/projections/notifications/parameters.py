@@ -46,6 +46,16 @@ def aliases_to_send(state: State, schedules: Iterable[ScheduleId | None]) -> tup
     return tuple(SentAlias(each.schedule, each.alias) for each in found if each is not None and each.alias)
 
 
+def aliases_of_faults(state: State, message: FaultMessageQueued) -> tuple[SentAlias, ...]:
+    """They include those of removed schedules whose work the message names as given up."""
+    faults = (*message.began.listed, *message.ended.listed, *message.ongoing.listed, *message.notices.listed)
+    schedules = dict.fromkeys(each for fault in faults for each in (fault.schedule, *fault.further_schedules))
+    given_up = (each for fault in faults if fault.key in state.given_up for each in state.given_up[fault.key].named)
+    removed = (each for each in given_up if each.alias and each.schedule not in state.schedules.by_id)
+    of_removed = (SentAlias(each.schedule, each.alias) for each in removed if each.schedule is not None)
+    return *aliases_to_send(state, schedules), *of_removed
+
+
 def cancellation_bytes(definition: Definition) -> int:
     """About the most memory that the notifications about one cancelled run take, with their values."""
     webhooks = sum(NotifyOutcome.CANCELLED in each.on for each in definition.notify)

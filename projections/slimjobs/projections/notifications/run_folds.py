@@ -23,6 +23,8 @@ from slimjobs.projections.notifications.parameters import aliases_to_send, value
 from slimjobs.projections.notifications.tables import MAX_REASON_LENGTH, Notification, RunEnding
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.views import RunStatus
+from slimjobs.projections.work import failed_run_folds
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.queries import has_failed_schedule
 
 
@@ -173,11 +175,31 @@ def count_failure(state: State, run: Run, failure: RunFailure) -> None:
     """
     # Failures are counted under the name of the definition, because any caller can invent job names, which `Default`
     # then runs. A job name gets a count of its own only if one of its schedules is failing.
-    job = run.job if has_failed_schedule(state, run.job) else state.versions[run.definition].name
     schedule = failure.schedule
+    if state.level < LIST_LEVEL:
+        has_own_count = has_failed_schedule(state, run.job)
+    elif _join_list(state, run, failure):
+        has_own_count = schedule is not None
+    else:
+        return
+    job = run.job if has_own_count else state.versions[run.definition].name
     has_alias = bool(aliases_to_send(state, (schedule,)))
     aliased_schedule = schedule if has_alias else None
     state.faults.add_failure(
         job, failure.run, failure.parameters, aliased_schedule, state.level, is_triggered=schedule is None
     )
     undone_folds.note_failure(state, job, run, failure)
+
+
+def _join_list(state: State, run: Run, failure: RunFailure) -> bool:
+    """Returns whether the failure's work is missing, and may raise a fault. The owed times have recorded it already."""
+    if run.group is not None:
+        return False  # the group stands for its items
+    if failure.schedule is None:
+        failed_run_folds.note_failure(state, run, failure.run.run, failure.run.ended_at)
+        return True
+    unmet = state.owed.latest_unmet(failure.schedule)
+    if unmet is None or unmet.last_time < (failure.scheduled_at or 0):
+        return False
+    failed_run_folds.note_failed_time(state, run)
+    return not state.schedules.by_id[failure.schedule].is_paused

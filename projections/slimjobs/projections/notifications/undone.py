@@ -1,4 +1,4 @@
-"""The work that each fault has left undone. A fault is resolved only if none remains.
+"""The work that each fault has left undone, below event level 11. From that level on, `work.given_up` replaces it.
 
 Only a success or a single dismissal removes work from here. A cancellation or the removal of a schedule settles the
 owed times of `work`, but not this. `undone_folds` keeps this table while a webhook has `Faults`.
@@ -32,13 +32,17 @@ REQUESTED_LEVEL: Final = 10
 """From this event level on, a later time does not do the work of a failed make-up or retry."""
 
 
+@added(11, "SUPERSEDED", "EXPIRED", "UNKNOWN")
 class GivenUp(enum.StrEnum):
-    """Why a missing time of a job with `CatchUpSeconds`, or work that was dismissed singly, will get no success."""
+    """Why missing work will get no success."""
 
     CANCELLED = "Cancelled"
     DISMISSED = "Dismissed"
     OUT_OF_BOUNDS = "OutOfBounds"
     REMOVED = "Removed"
+    SUPERSEDED = "Superseded"  # by a later run, since any success counts
+    EXPIRED = "Expired"
+    UNKNOWN = "Unknown"  # it was noted below event level 11
 
 
 class UndoneFailure(msgspec.Struct, frozen=True):

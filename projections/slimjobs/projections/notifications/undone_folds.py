@@ -24,6 +24,8 @@ from slimjobs.projections.notifications.undone import DETAILS_LEVEL, MAX_PER_FAU
 from slimjobs.projections.schedules.inputs import effective_input
 from slimjobs.projections.state import Run, State, pack_queued, queued_numbers, unpack_queued
 from slimjobs.projections.work.catch_up import counts_every_time
+from slimjobs.projections.work.failed_run_folds import is_unfinished
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.outcomes import STOPPED_TRY_LEVEL
 from slimjobs.projections.work.queries import failed_schedules
 
@@ -96,10 +98,6 @@ def comparable_run(state: State, run_id: RunId, schedule: ScheduleId | None) -> 
     return None if run is None else _to_comparable(state, run, schedule)
 
 
-def is_unfinished(state: State, run: RunId | None) -> bool:
-    return run is not None and (run in state.active or run in state.queued)
-
-
 # Runs that do undone work -------------------------------------------------------------------------------------------
 
 
@@ -128,7 +126,7 @@ def note_enqueued(state: State, event: RunEnqueued) -> None:
 def note_requested(state: State, run: RunId) -> None:
     """Marks the make-up that a caller has just enqueued. A state that is folded without runs does not have it."""
     packed = state.queued.get(run)
-    if packed is not None and state.level >= REQUESTED_LEVEL:
+    if packed is not None and REQUESTED_LEVEL <= state.level < LIST_LEVEL:
         numbers = queued_numbers(packed)
         queued = unpack_queued(packed)
         queued.is_requested = True
@@ -163,7 +161,7 @@ def note_failure(state: State, job: str, run: Run, failure: RunFailure) -> None:
 
     `run` is the last run that was to do the work: the failed run, its next try, or a newer run that replaced it.
     """
-    if state.level < OUTCOMES_LEVEL or not state.faults.webhooks:
+    if not OUTCOMES_LEVEL <= state.level < LIST_LEVEL or not state.faults.webhooks:
         return
     fault = _find_or_add_fault(state, job, failure_key(job), is_new=not _was_failing_before(state, job))
     if fault is None or not (run.is_requested or _leaves_work_undone(state, failure)):

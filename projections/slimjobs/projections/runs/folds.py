@@ -27,8 +27,9 @@ from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
 from slimjobs.projections.runs.replacement import mark_active_runs
 from slimjobs.projections.runs.states import ACTIVE_GROUP_EVENTS, RUN_STATES, RunState
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import last_outcomes, outcome_folds
+from slimjobs.projections.work import failed_run_folds, given_up_folds, last_outcomes, outcome_folds, removed_time_folds
 from slimjobs.projections.work import run_folds as work
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 
 FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT = 8, 56
 
@@ -63,6 +64,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         requeues=event.requeues,
         debounce_until=event.debounce_until,
         external=event.external,
+        work=failed_run_folds.inherited_work(state, event),
     )
     if event.requeues and event.retry_of is not None and state.level >= FIRST_TRY_LEVEL:
         previous = projection_state.unpack_finished(state.finished[event.retry_of])  # it has failed in this record
@@ -70,7 +72,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         queued.tried_ms = previous.tried_ms + state.at - previous.admitted_at
         queued.previous_failure = tries.failure_to_keep(state, event, previous)
         queued.is_requested = previous.is_requested
-    elif event.retry_of is not None and state.level >= REQUESTED_LEVEL:
+    elif event.retry_of is not None and REQUESTED_LEVEL <= state.level < LIST_LEVEL:
         queued.is_requested = event.scheduled_at is not None
     version = state.versions[event.definition]
     queue = state.queues[version.name]
@@ -82,6 +84,9 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
     state.schedules.record_trigger(event, version.definition, state.level)
     work.note_enqueued(state, event, version.definition)
     undone_folds.note_enqueued(state, event)
+    failed_run_folds.note_unfinished(state, event.run, version)
+    if event.retry_of is not None:
+        given_up_folds.note_retry(state, event)
     if event.retry_of is not None and state.level >= RETRIED_LEVEL and event.retry_of in state.finished:
         original = projection_state.unpack_finished(state.finished[event.retry_of])
         original.retried = True
@@ -105,6 +110,7 @@ def _admitted(state: projection_state.State, event: runs.RunAdmitted) -> None:
     state.queue_of(run.definition).counters.waited.add(state.at - since)
     tables.enter_active(state, run)
     tables.await_start(state, run)
+    failed_run_folds.note_unfinished(state, run.run, state.versions[run.definition])
     if run.run in state.groups:
         run.status = RunStatus.RUNNING
         groups.set_open(state, run.run, True)
@@ -140,6 +146,7 @@ def _unadmitted_run(
         first_try=queued.first_try,
         tried_ms=queued.tried_ms,
         is_requested=queued.is_requested,
+        work=queued.work,
     )
 
 
@@ -231,6 +238,7 @@ def _stopping(state: projection_state.State, event: runs.RunStopping) -> None:
     if event.reason == CANCELLED:
         last_outcomes.note_end(state, event)
         tries.note_stop(state, event)
+        failed_run_folds.note_stop(state, event)
         work.note_stop(state, event)
     if event.run in state.groups:
         groups.stop_group(state, event.run)
@@ -250,6 +258,7 @@ def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
     last_outcomes.note_end(state, event)
     if event.reason == CANCELLED:
         tries.note_stop(state, event)
+        failed_run_folds.note_stop(state, event)
     if event.reason == CANCELLED and event.run in state.queued:
         if event.replaced_by is not None:
             _note_replaced(state, event.run, event.replaced_by)
@@ -286,6 +295,11 @@ def _requeue_dropped(state: projection_state.State, event: runs.RequeueDropped) 
     state.queue_of(_record_late_event(state, event).definition).counters.requeues_dropped += 1
 
 
+def _follow_up(state: projection_state.State, event: runs.FollowUpEvent) -> None:
+    apply_follow_up(state, event)
+    failed_run_folds.note_follow_up(state, event)
+
+
 def _count(counts: dict[str, int], key: str) -> None:
     counts[key] = counts.get(key, 0) + 1
 
@@ -295,11 +309,12 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
     run.chosen_pod = None
     run.has_result = None
     schedule = state.owed.schedule_of(run.run)
+    is_of_removed = bool(state.removed_times) and removed_time_folds.is_of_removed(state, run.run)
     is_deferred = deferral.note_end(state, run)
     work.note_end(state, run)
     run.has_newer_success = False
     if (next_try := run.requeued_as) is None:
-        notify_of_end(state, run, schedule, is_deferred=is_deferred)
+        notify_of_end(state, run, schedule, is_deferred=is_deferred or is_of_removed)
     queue = state.queue_of(run.definition)
     if run.run in state.active:
         packed_input = tables.leave_active(state, run)
@@ -328,6 +343,7 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
         for each in tries.waiting_runs(state, event.run):
             _note_replaced(state, each, None)
     tries.note_stop(state, event)
+    failed_run_folds.note_stop(state, event)
     work.note_stop(state, event)
     state.schedules.finished(event.run)
     if is_group := event.run in state.groups:
@@ -502,11 +518,12 @@ TOPIC: Final = topic.Topic(
         runs.RunSucceeded: _succeeded,
         runs.RunFailed: _failed,
         runs.RequeueDropped: _requeue_dropped,
-        runs.FollowUpEnqueued: apply_follow_up,
-        runs.FollowUpDropped: apply_follow_up,
+        runs.FollowUpEnqueued: _follow_up,
+        runs.FollowUpDropped: _follow_up,
         runs.RunDeleted: _deleted,
         runs.RunGone: _gone,
         runs.RunsExpired: _expired,
+        runs.FailuresExpired: failed_run_folds.expire,
         runs.KeyUsed: _key_used,
     },
     tables=(

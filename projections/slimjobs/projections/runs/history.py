@@ -218,5 +218,6 @@ RULES: Final[Rules] = {
     runs.OutputKept: _keep_output,
     runs.ResultKept: _keep_result,
     runs.RunsExpired: _expire,
+    runs.FailuresExpired: None,
     runs.KeyUsed: None,
 }

@@ -2,7 +2,7 @@
 
     the try is replaced while it waits            `deferral` decides whether the failure is final
     a caller with a role cancels or deletes it    the failure is withdrawn, since nobody wants the work
-    anything else stops it                        the failure is a fault while it is the job's last outcome
+    anything else stops it                        the failure is final
 
 The functions named `note_*` must be called before the try changes in the state.
 """

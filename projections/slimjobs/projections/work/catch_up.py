@@ -16,6 +16,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import islice
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -25,8 +27,13 @@ from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy, Schedu
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import Run, State
+from slimjobs.projections.work import failed_run_folds, given_up_folds
+from slimjobs.projections.work.given_up import NamedWork
 from slimjobs.projections.work.owed import SURE_ENTRIES, Owed, SkipNotification
-from slimjobs.projections.work.unmet import Cause, Unlisted, Unmet
+from slimjobs.projections.work.unmet import MISSED, MISSING, Cause, Unlisted, Unmet, unpack
+
+LISTED_WITHOUT_KEY: Final = MISSED | {Cause.FAILED}
+"""Without the key, a time whose run was replaced is not missing. It is a fault only if it becomes late."""
 
 
 def has_key(state: State, job: str) -> bool:
@@ -133,19 +140,45 @@ def note_lost_events(state: State) -> None:
             pending = {each.instant for each in owed.pending() if not each.is_settled}
             if unlisted := [Unmet(each, Cause.UNKNOWN) for each in sorted(pending) if owed.unmet_at(each) is None]:
                 list_unmet(state, schedule, unlisted)
+        if state.level >= EVERY_TIME_LEVEL and (owed.packed_unmet or keeps_list(state, schedule)):
             state.owed.mark_unknown(schedule, state.at)
+    failed_run_folds.change_all(state, lambda each: each._replace(may_have_run=True))
 
 
 @contextmanager
 def giving_up(state: State, schedule: Schedule, reason: GivenUp) -> Iterator[None]:
-    """If the block drops a missing time of this schedule, the faults about that time can no longer be resolved."""
+    """If the block drops a missing time of this schedule, the job's open faults can no longer be resolved."""
+    if not state.faults.webhooks:
+        yield
+        return
     before = _count_missing(state, schedule)
+    items_before = _count_items(state, schedule)
+    packed = state.owed.by_id.get(schedule.schedule, Owed()).packed_unmet
     yield
-    if _count_missing(state, schedule) < before:
-        for key, work in state.undone.get(schedule.job, {}).items():
-            row = state.faults.by_key.get(key)
-            if work.follows_owed_times and (row is None or row.schedule in (None, schedule.schedule)):
-                work.given_up = reason
+    if _count_missing(state, schedule) == before:
+        return
+    items = items_before - _count_items(state, schedule)
+    named = _dropped_times(state, schedule, packed, reason)
+    given_up_folds.note(state, schedule.job, items or 1, islice(named, items or 1), is_missing=items > 0)
+    for key, work in state.undone.get(schedule.job, {}).items():
+        row = state.faults.by_key.get(key)
+        if work.follows_owed_times and (row is None or row.schedule in (None, schedule.schedule)):
+            work.given_up = reason
+
+
+def _dropped_times(state: State, schedule: Schedule, packed: bytes, reason: GivenUp) -> Iterator[NamedWork]:
+    """The latest first."""
+    owed = state.owed.by_id.get(schedule.schedule, Owed())
+    for each in reversed(list(unpack(packed))):
+        if each.cause in MISSING and owed.unmet_at(each.instant) is None:
+            yield NamedWork(reason, each.run_to_retry(0), schedule.schedule, schedule.alias, each.last_time)
+
+
+def _count_items(state: State, schedule: Schedule) -> int:
+    owed = state.owed.by_id.get(schedule.schedule)
+    if owed is None:
+        return 0
+    return owed.missing_count if window_ms(state, schedule) else owed.has(*LISTED_WITHOUT_KEY)
 
 
 def _count_missing(state: State, schedule: Schedule) -> int:

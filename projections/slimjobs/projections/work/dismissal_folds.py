@@ -15,11 +15,11 @@ from msgspec.structs import replace
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import OpenFailure, RunDismissed, ScheduleDismissed, ScheduleId
 from slimjobs.projections.notifications.undone import GivenUp, Undone
-from slimjobs.projections.notifications.undone_folds import is_unfinished
 from slimjobs.projections.runs.follow_ups import next_try_id
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
-from slimjobs.projections.work import catch_up
+from slimjobs.projections.work import catch_up, failed_run_folds
+from slimjobs.projections.work.failed_run_folds import is_unfinished
 from slimjobs.projections.work.outcomes import JobOutcomes
 from slimjobs.projections.work.queries import has_failed_schedule, owing_schedules
 from slimjobs.projections.work.removed_times import RemovedTimes
@@ -155,6 +155,8 @@ def _drop_failures(
     state.deferred_failures.drop(lambda each: each.run.run in runs or has_time(each.schedule, each.scheduled_at))
     for name in {event.job, *definitions}:
         drop_undone(state, name, is_dismissed)
+    for definition in {event.job: None, **dict.fromkeys(definitions)}:
+        failed_run_folds.give_up(state, definition, lambda entry: entry.run in runs, GivenUp.DISMISSED)
     for definition in definitions:
         outcomes = state.work.of(definition)
         _settle_outcomes(outcomes, runs, event.last_failure)

@@ -24,6 +24,7 @@ from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.topic import SnapshotTable, Topic, in_batches, mapping_table, one_per_block
 from slimjobs.projections.work import (
     dismissal_folds,
+    failed_run_folds,
     intended,
     last_outcomes,
     outage_folds,
@@ -31,6 +32,8 @@ from slimjobs.projections.work import (
     skipped_times,
     usual_time,
 )
+from slimjobs.projections.work.failed_runs import FailedRuns
+from slimjobs.projections.work.given_up import GivenUpWork
 from slimjobs.projections.work.outcomes import NAMES_LEVEL, JobOutcomes
 from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.removed_times import RemovedTimes
@@ -49,6 +52,9 @@ def _apply_dismissal(state: State, event: JobDismissed) -> None:
     for job in removed_times_of_dismissed(state, event.job):
         state.dismissed_runs.update(dict.fromkeys(dismissal_folds.queued_make_ups_of_removed(state, job)))
         removed_time_folds.give_up(state, job, GivenUp.DISMISSED)
+    failed_run_folds.give_up(state, event.job, None, GivenUp.DISMISSED)
+    name = failed_run_folds.name_digest(event.job)
+    failed_run_folds.give_up(state, DEFAULT_DEFINITION, lambda entry: entry.name == name, GivenUp.DISMISSED)
     definitions = dismissal_folds.definitions_of(state, event.job)
     if state.level < NAMES_LEVEL:
         definitions = definitions[:1]
@@ -101,6 +107,7 @@ def _reset_clock(state: State, at: int) -> None:
     skipped_times.reset_clock(state, at)
     outage_folds.reset_clock(state, at)
     state.owed.rebase(at)
+    failed_run_folds.reset_clock(state, at)
     # The schedules come first. `clock_jump_ms` needs the time of a job's last outcome, which `rebase` lowers to `at`.
     for schedule in state.schedules.by_id.values():
         version = state.definition_for(schedule.job)
@@ -119,6 +126,21 @@ def _in_small_blocks(rows: Iterable[OwedRow]) -> Iterator[Sequence[OwedRow]]:
             yield from one_per_block(batch)
 
 
+def _save_failed_runs(state: State) -> Iterator[tuple[str, FailedRuns]]:
+    """A long list takes several rows."""
+    for name, row in sorted(state.failed_runs.items()):
+        for start in range(0, len(row.packed) or 1, MAX_BLOCK_BYTES):
+            yield name, replace(row, packed=row.packed[start : start + MAX_BLOCK_BYTES])
+
+
+def _restore_failed_runs(state: State, saved: tuple[str, FailedRuns]) -> None:
+    name, part = saved
+    if name in state.failed_runs:
+        state.failed_runs[name].packed += part.packed
+    else:
+        state.failed_runs[name] = part
+
+
 TOPIC: Final = Topic(
     folds={
         JobDismissed: _apply_dismissal,
@@ -134,6 +156,8 @@ TOPIC: Final = Topic(
         SnapshotTable(
             59, RunId, lambda state: state.dismissed_runs, lambda state, run: state.dismissed_runs.setdefault(run)
         ),
+        SnapshotTable(71, tuple[str, FailedRuns], _save_failed_runs, _restore_failed_runs, one_per_block),
+        mapping_table(72, tuple[str, GivenUpWork], lambda state: state.given_up),
         mapping_table(124, tuple[str, JobOutcomes], lambda state: state.work),
         SnapshotTable(
             125,

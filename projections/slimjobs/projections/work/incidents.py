@@ -1,4 +1,4 @@
-"""Remembers when a job's schedules have failed or missed times, so that the advised make-up covers all those days.
+"""Below event level 11: remembers when a job's schedules have failed or missed times. Only 0.10.0 reads this.
 
 The owed times are not enough. Say all reports fail from Monday noon to Tuesday noon. New York's report then succeeds,
 which settles its Monday, and only Paris's Tuesday is still owed. But the job keeps an *incident* for each of the two
@@ -14,6 +14,7 @@ from slimjobs.eventlog.utc import DAY_MS, HOUR_MS
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import window_ms
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.outcomes import INCIDENTS_LEVEL
 
 MAX_GAP_MS: Final = DAY_MS + HOUR_MS
@@ -25,7 +26,7 @@ KEPT_PER_ZONE: Final = 4
 def note_incident(state: State, schedule: Schedule, first: int, last: int) -> None:
     """Notes that the schedule's times from `first` to `last` may lack a success."""
     version = state.definition_for(schedule.job)
-    if state.level < INCIDENTS_LEVEL or version is None or schedule.author is Author.EXTERNAL:
+    if not INCIDENTS_LEVEL <= state.level < LIST_LEVEL or version is None or schedule.author is Author.EXTERNAL:
         return
     if window_ms(state, schedule):
         return  # the owed times have each of them

@@ -31,6 +31,7 @@ from slimjobs.eventlog.utc import HOUR_MS
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.work import unmet as entries
+from slimjobs.projections.work.failed_runs import NO_RUN
 from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval, clamped
 from slimjobs.projections.work.unmet import END_OF_TIME, ENTRY_BYTES, MISSED, MISSING, Cause, Unlisted, Unmet
 from slimjobs.projections.work.usual_time import USUAL_TIME_LEVEL
@@ -190,9 +191,11 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         rows = packed[_offset_after(packed, instant - 1) : _offset_after(packed, instant)]
         return [run for _, _, run in _PENDING.iter_unpack(rows)]
 
-    def latest_pending(self) -> Pending | None:
+    def pending_from(self, instant: int) -> Pending | None:
+        """The first unfinished run for this time or a later one."""
         packed = self.packed_pending
-        return Pending._make(_PENDING.unpack(packed[-_PENDING.size :])) if packed else None
+        start = _offset_after(packed, instant - 1)
+        return Pending._make(_PENDING.unpack_from(packed, start)) if start < len(packed) else None
 
     def unmet(self) -> list[Unmet]:
         return list(entries.unpack(self.packed_unmet))
@@ -269,8 +272,20 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         """The listed times that the leader will make up, oldest first."""
         if self.waits_from is not None:
             for each in entries.unpack(self.packed_unmet, self.waits_from):
-                if each.cause in _MAY_WAIT and each.run is None and not self.runs_for(each.instant):
+                if self.waits(each) and not self.runs_for(each.instant):
                     yield each
+
+    def waits(self, unmet: Unmet) -> bool:
+        """Whether the leader will make this time up, if it has no unfinished run."""
+        return unmet.instant >= (self.waits_from or END_OF_TIME) and unmet.cause in _MAY_WAIT and unmet.run is None
+
+    def count_unknown_without_run(self) -> int:
+        """How many listed times may have run, and have no unfinished run."""
+        if not self.has(Cause.UNKNOWN):
+            return 0
+        with_run = {instant for instant, _, _ in _PENDING.iter_unpack(self.packed_pending)}
+        listed = entries.instants_and_causes(self.packed_unmet)
+        return sum(cause == Cause.UNKNOWN and instant not in with_run for instant, cause in listed)
 
     def count_in_progress(self) -> int:
         """How many missing times wait or have an unfinished run."""
@@ -279,8 +294,8 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         with_run = {instant for instant, _, _ in _PENDING.iter_unpack(self.packed_pending)}
         waits_from = self.waits_from or END_OF_TIME
         return sum(
-            cause in MISSING if instant in with_run else instant >= waits_from and cause in _MAY_WAIT
-            for instant, cause in entries.instants_and_causes(self.packed_unmet)
+            cause in MISSING if instant in with_run else instant >= waits_from and cause in _MAY_WAIT and run == NO_RUN
+            for instant, cause, run in entries.instants_causes_and_runs(self.packed_unmet)
         )
 
 

@@ -7,17 +7,19 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work import given_up_folds
 from slimjobs.projections.work.catch_up import keeps_list
+from slimjobs.projections.work.given_up import NamedWork
 from slimjobs.projections.work.removed_times import RemovedTimes, RunOfRemoved
 from slimjobs.projections.work.unmet import END_OF_TIME, MISSING
 
 
-def note_removal(state: State, schedule: Schedule) -> None:
-    """Call it while the state has the schedule. Whoever removes a runtime schedule or a job gives its times up."""
+def note_removal(state: State, schedule: Schedule) -> bool:
+    """Whether the job keeps the schedule's times. Whoever removes a runtime schedule or a job gives them up."""
     owed = state.owed.by_id.get(schedule.schedule)
     is_declared = schedule.source is not Source.API and not schedule.job_removed
     if owed is None or state.level < EVERY_TIME_LEVEL or not is_declared or not keeps_list(state, schedule.schedule):
-        return
+        return False
     row = state.removed_times.setdefault(schedule.job, RemovedTimes())
     ends = owed.ends_of_missing(0, END_OF_TIME)
     if ends:
@@ -27,6 +29,11 @@ def note_removal(state: State, schedule: Schedule) -> None:
         unmet = owed.unmet_at(instant)
         row.runs[run] = RunOfRemoved(instant, is_counted=unmet is not None and unmet.cause in MISSING)
     _drop_if_empty(state, schedule.job)
+    return True
+
+
+def is_of_removed(state: State, run: RunId) -> bool:
+    return any(run in row.runs for row in state.removed_times.values())
 
 
 def note_next_try(state: State, failed: RunId, next_try: RunId) -> None:
@@ -47,7 +54,7 @@ def note_end(state: State, run: RunId, *, is_missing: bool, reason: GivenUp | No
     elif ended.is_counted and not is_missing:
         row.total -= 1
         if reason is not None:
-            _close_fault(state, job, reason)
+            given_up_folds.note(state, job, 1, [NamedWork(reason, run)])
     _drop_if_empty(state, job)
 
 
@@ -56,20 +63,11 @@ def give_up(state: State, job: str, reason: GivenUp) -> None:
     row = state.removed_times.get(job)
     if row is None:
         return
-    if row.total:
-        _close_fault(state, job, reason)
+    given_up_folds.note(state, job, row.total, [NamedWork(reason)])
     row.total = 0
     kept = {} if reason is GivenUp.REMOVED else row.runs
     row.runs = {run: RunOfRemoved(each.instant, is_counted=False) for run, each in kept.items()}
     _drop_if_empty(state, job)
-
-
-def _close_fault(state: State, job: str, reason: GivenUp) -> None:
-    """The fault can no longer be resolved, also if other runs of the job have succeeded."""
-    work = state.undone.of(job, f"ScheduleSkipped/{job}")
-    if work is not None:
-        work.undone = ()
-        work.given_up = reason
 
 
 def _drop_if_empty(state: State, job: str) -> None:

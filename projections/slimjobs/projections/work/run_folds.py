@@ -31,7 +31,8 @@ from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import JOB_REMOVED_LEVEL, Schedule
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import catch_up, intended, last_outcomes, removed_time_folds
+from slimjobs.projections.work import catch_up, failed_run_folds, intended, last_outcomes, removed_time_folds
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcome_folds import add_outcome
 from slimjobs.projections.work.outcomes import WORK_LEVEL
@@ -136,6 +137,7 @@ def note_end(state: State, run: Run) -> None:
 def _note_success(state: State, run: Run) -> None:
     settle_overlaps(state, run.run)
     removed_time_folds.note_end(state, run.run, is_missing=False)
+    failed_run_folds.note_success(state, run)
     if run.stop is not None and state.level >= SUCCESS_DESPITE_STOP_LEVEL:
         _settle_time_of_stopped_run(state, run)
     _settle_pending_time(state, run)
@@ -226,7 +228,8 @@ def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) ->
     owed = state.owed.by_id.get(schedule_id, Owed())
     is_counted = pending.claim != Claim.DUE and owed.is_among_unlisted(pending.instant)  # its repair has failed
     if not (pending.is_settled or is_counted):
-        is_from_backup = run.enqueued_at < owed.restored_at  # the former cluster may have finished it
+        is_recovered = run.reason == runs.RECOVERED and state.level >= LIST_LEVEL
+        is_from_backup = is_recovered or run.enqueued_at < owed.restored_at  # the former cluster may have finished it
         unmet = _to_unmet(state, schedule_id, pending, Cause.UNKNOWN if is_from_backup else Cause.FAILED, run)
         mark_unmet(state, schedule_id, unmet._replace(run=failed, ended_at=failed_at))
 
@@ -281,6 +284,8 @@ def _keep_time_owed(state: State, run_id: RunId, run: Run | None, *, has_failed:
         # A run that its schedule needs leaves its time unmet. A retry or a make-up does so only if it has failed.
         was_running = run is not None and run.status is RunStatus.RUNNING
         cause = Cause.INTERRUPTED if was_running else Cause.STOPPED
+        if state.level >= LIST_LEVEL and not has_failed and _event_of_stopped(state, run_id, run).requeues:
+            cause = Cause.FAILED  # no further try follows the failure before this one
         mark_unmet(state, schedule_id, _to_unmet(state, schedule_id, pending, cause, run))
 
 
@@ -313,14 +318,17 @@ def _drop_times_of_ended_run(state: State, run_id: RunId) -> None:
 
 def _to_unmet(state: State, schedule_id: ScheduleId, pending: Pending, cause: Cause, run: Run | None) -> Unmet:
     """Builds the `Unmet` for a pending time whose run has ended without success. `run` is None if it is queued."""
-    if run is None:
-        packed = state.queued[pending.run]
-        enqueued = unpack_queued(packed).enqueued(pending.run, queued_numbers(packed).definition)
-    else:
-        enqueued = _enqueued_event(state, run)
+    enqueued = _event_of_stopped(state, pending.run, run)
     schedule_input = state.schedules.by_id[schedule_id].plan.overrides
     has_current_input = is_written_alike(schedule_input, enqueued, state.versions[enqueued.definition].definition)
     return Unmet(pending.instant, cause, pending.run, state.at, is_outdated=not has_current_input)
+
+
+def _event_of_stopped(state: State, run_id: RunId, run: Run | None) -> runs.RunEnqueued:
+    if run is not None:
+        return _enqueued_event(state, run)
+    packed = state.queued[run_id]
+    return unpack_queued(packed).enqueued(run_id, queued_numbers(packed).definition)
 
 
 def _enqueued_event(state: State, run: Run) -> runs.RunEnqueued:

@@ -136,7 +136,8 @@ def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
             state.owed.enter(event.successor, owed)
         state.owed.edited[event.successor] = schedule
         return
-    removed_time_folds.note_removal(state, schedule)
+    if removed_time_folds.note_removal(state, schedule):
+        state.owed.leave(event.schedule)
     with catch_up.giving_up(state, schedule, GivenUp.REMOVED):
         state.owed.leave(event.schedule)
     if state.level >= WORK_LEVEL and schedule.is_paused and schedule.source is not Source.API:

@@ -1,5 +1,7 @@
 """Counts the skipped times that have no run of their own, for schedules without `CatchUpSeconds`.
 
+Only 0.10.0 reads this, so it stops at event level 11. Below that, a node must compute the same snapshots.
+
 The owed times cannot tell that: they have only the first and the last skipped time, and any later success settles both.
 Take a daily report:
 
@@ -24,6 +26,7 @@ from slimjobs.projections.schedules import ledger
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.topic import SnapshotTable
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.outcomes import Interval
 from slimjobs.projections.work.unmet import MISSED, MISSING
 
@@ -64,6 +67,8 @@ def of(state: State, schedule: ScheduleId) -> SkippedTimes:
 
 def growth(state: State, catching_up: int) -> int:
     """The bytes to set aside, since a skip cannot be refused. `catching_up` schedules have `CatchUpSeconds`."""
+    if state.level >= LIST_LEVEL:
+        return 0
     return ROW_BYTES * max(len(state.schedules.by_id) - catching_up - len(state.skipped_times), 0)
 
 
@@ -91,7 +96,7 @@ def _store(state: State, schedule: ScheduleId, times: SkippedTimes) -> None:
 def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
     """Call it before the skip changes the schedule and its owed times."""
     is_missed = event.reason in _MISSED_REASONS and event.detail != schedules.RESTORE_DETAIL
-    if state.level < SKIPPED_TIMES_LEVEL or not is_missed:
+    if not SKIPPED_TIMES_LEVEL <= state.level < LIST_LEVEL or not is_missed:
         return
     if event.instants:  # the job has `CatchUpSeconds`, so the owed times list these
         state.skipped_times.pop(event.schedule, None)

@@ -20,6 +20,7 @@ from slimjobs.eventlog.events.schedules import SkipReason
 _ENTRY: Final = struct.Struct(">QB10sq?")
 _INSTANT: Final = struct.Struct(">Q")
 _INSTANT_AND_CAUSE: Final = struct.Struct(">QB19x")
+_INSTANT_CAUSE_AND_RUN: Final = struct.Struct(">QB10s9x")
 _NO_RUN: Final = bytes(RUN_ID_BYTES)
 
 ENTRY_BYTES: Final = _ENTRY.size
@@ -115,6 +116,10 @@ def unpack(packed: bytes, since: int = 0) -> Iterator[Unmet]:
 def instants_and_causes(packed: bytes) -> Iterator[tuple[int, int]]:
     """It is five times as fast as `unpack`."""
     return _INSTANT_AND_CAUSE.iter_unpack(packed)
+
+
+def instants_causes_and_runs(packed: bytes) -> Iterator[tuple[int, int, bytes]]:
+    return _INSTANT_CAUSE_AND_RUN.iter_unpack(packed)
 
 
 def causes(packed: bytes) -> bytes:

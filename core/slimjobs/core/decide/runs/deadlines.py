@@ -53,6 +53,11 @@ def next_expiry(state: State) -> int | None:
     return state.expiries[0][0] if state.expiries else None
 
 
+def oldest_failure(state: State) -> int | None:
+    """When the listed failed run ended whose retention ends first."""
+    return min((row.expires_from for row in state.failed_runs.values()), default=None)
+
+
 def expire_due(state: State, at: int) -> tuple[RunsExpired, ...]:
     """The runs whose time to live is over at this time, at most `MAX_EXPIRIES_PER_RECORD`."""
     # `expiries` is a heap: if an entry is not due, neither are those below it.

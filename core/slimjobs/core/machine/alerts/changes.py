@@ -21,7 +21,6 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.growth import has_doubled
 from slimjobs.core.machine.alerts.known_faults import (
     forgotten_at,
@@ -29,13 +28,12 @@ from slimjobs.core.machine.alerts.known_faults import (
     step_in_daily_message,
     with_released_faults,
 )
-from slimjobs.core.machine.alerts.new_faults import Tally, skips_by_job, tallies_of
-from slimjobs.core.machine.alerts.outcomes import AnyFault
-from slimjobs.core.machine.alerts.sightings import Sighting
+from slimjobs.core.machine.alerts.new_faults import Tally, tallies_of
+from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step
 from slimjobs.core.machine.alerts.survey import Survey, survey_of
 from slimjobs.core.machine.attention.pace import HOUR_MS
-from slimjobs.eventlog.events.faults import ReportedFault
+from slimjobs.core.machine.stepping import Steps
 
 DAILY_MESSAGE_MS: Final = 24 * HOUR_MS
 """The daily message comes this long after the previous one, or after any message that left nothing for it to list."""
@@ -44,13 +42,10 @@ EARLY_DAILY_MESSAGE_MS: Final = HOUR_MS // 2
 """The shortest time between two daily messages. A new notice or doubled failures (`growth`) bring one forward."""
 
 BULK_MESSAGE_MS: Final = HOUR_MS
-"""Faults without a row, and a job's further skips, cause a message only this long after the last one.
+"""Faults without a row cause a message only this long after the last one.
 
 There can be thousands, and without a row nothing tells a fault that keeps returning from a new one.
 """
-
-MAX_URGENT_SKIPS: Final = 3
-"""Only a job's first skips are sent at once. It may have a schedule for every minute, and each can be skipped."""
 
 
 class MessagePart(msgspec.Struct, frozen=True):
@@ -74,7 +69,7 @@ class Changes(msgspec.Struct, frozen=True):
     expired: Collection[str]
     """The keys of the rows to remove, because their faults ended long ago."""
     doubled: Collection[str]
-    """The keys of the failures that have doubled since they were last reported."""
+    """The keys of the failures that have doubled since they were last reported, or follow a quiet day."""
     is_daily: bool = False
     """Whether the daily message is due."""
 
@@ -115,18 +110,18 @@ class Changes(msgspec.Struct, frozen=True):
         return dict(each.timer for each in self.steps if each.timer is not None)
 
 
-def compare(comparison: Comparison, sightings: Iterable[Sighting]) -> Changes:
+def compare(comparison: Comparison, sightings: Iterable[Sighting | None]) -> Steps[Changes]:
     """What a message would say now. `message_at` tells whether to send it."""
     state = comparison.state
     rows = {key: row for key, row in state.faults.by_key.items() if forgotten_at(comparison, row) > comparison.now_ms}
     expired = state.faults.by_key.keys() - rows.keys()
-    survey = survey_of(comparison, rows, sightings)
+    survey = yield from survey_of(comparison, rows, sightings)
 
     known_steps = [step for row in rows.values() if (step := next_step(comparison, row, survey.with_row))]
     known_steps = with_released_faults(comparison, known_steps, survey.with_row)
     tallies = tallies_of(comparison, survey, rows, in_use={step.fault.key for step in known_steps})
     new_steps = [step for tally in tallies for step in tally.steps]
-    steps = _with_further_skips_delayed(known_steps + new_steps, rows)
+    steps = known_steps + new_steps
 
     # A fault that begins is sent anyway. For the others, doubled failures bring the daily message forward.
     not_beginning = (step.fault for step in known_steps if step.move is not Move.BEGINS)
@@ -135,19 +130,6 @@ def compare(comparison: Comparison, sightings: Iterable[Sighting]) -> Changes:
     if _daily_at(comparison, changes) <= comparison.now_ms:
         return _as_daily_message(comparison, changes)
     return changes
-
-
-def _with_further_skips_delayed(steps: Iterable[Step], rows: Mapping[str, ReportedFault]) -> list[Step]:
-    """A skip causes no message of its own if `MAX_URGENT_SKIPS` other skips of its job have a row."""
-    skips = skips_by_job(rows)
-
-    def is_further_skip(step: Step) -> bool:
-        if step.move is not Move.BEGINS or step.fault.kind != AttentionKind.SCHEDULE_SKIPPED:
-            return False
-        own_rows = 1 if step.fault.key in rows else 0
-        return skips[step.fault.job] - own_rows >= MAX_URGENT_SKIPS
-
-    return [step._replace(send_at=inf) if is_further_skip(step) else step for step in steps]
 
 
 def message_at(comparison: Comparison, changes: Changes) -> float:

@@ -13,19 +13,15 @@ Times are Unix ms.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 import msgspec
 
-from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.attention.late_times import has_settling_run
+from slimjobs.core.machine.alerts.sightings import Sighting
 from slimjobs.core.machine.attention.pace import HOUR_MS
-from slimjobs.eventlog.events.faults import ReportedFault
-from slimjobs.projections.schedules.tables import NEVER, Schedule
+from slimjobs.projections.schedules.tables import NEVER
 from slimjobs.projections.state import State
-from slimjobs.projections.work.catch_up import window_ms
-from slimjobs.projections.work.queries import failed_schedules
+from slimjobs.projections.work.missing import Item
 
 HOLD_MS: Final = HOUR_MS
 """How long a returning fault must last before it is sent. A frequent job that is only flaky recovers sooner."""
@@ -43,18 +39,18 @@ class NextRun(msgspec.Struct, frozen=True):
     """Such a run is expected within `HOLD_MS` from now."""
 
 
-def hold_ms(state: State, row: ReportedFault, returned_at: int, now_ms: int) -> int:
-    """How long the fault must have lasted before it is sent. Of several failed schedules, the shortest wait counts."""
-    if row.kind != AttentionKind.RUN_FAILED:
+def hold_ms(state: State, fault: Sighting | None, returned_at: int, now_ms: int) -> int:
+    """How long the fault must have lasted before it is sent. Of several items, the shortest wait counts."""
+    missing = None if fault is None else fault.missing
+    if missing is None:
         return HOLD_MS
     due_by = returned_at + HOLD_MS
-    next_runs = set(_next_runs_of_own_schedules(state, row.job, due_by, now_ms))
-    if next_runs:
-        return min(map(_hold_for, next_runs))
-    next_run = _next_run_through_parents(state, row.job, due_by, now_ms)
-    if next_run is None:
-        return HOLD_MS  # no schedule tells when the job runs next
-    return _hold_for(next_run)
+    newest = missing.newest
+    if missing.of_schedules:
+        is_under_way = not missing.next_chance and missing.under_way_until <= due_by
+        return _hold_for(NextRun(is_under_way, is_coming_soon=missing.next_chance <= now_ms + HOLD_MS))
+    next_run = None if newest is None else _next_run_through_parents(state, newest, due_by, now_ms)
+    return HOLD_MS if next_run is None else _hold_for(next_run)  # no schedule tells when a triggered job runs next
 
 
 def _hold_for(run: NextRun) -> int:
@@ -63,43 +59,20 @@ def _hold_for(run: NextRun) -> int:
     return HOLD_MS if run.is_coming_soon else 0
 
 
-def _next_runs_of_own_schedules(state: State, job: str, due_by: int, now_ms: int) -> Iterator[NextRun]:
-    for schedule, failure in failed_schedules(state, job):
-        owed = state.owed.by_id[schedule.schedule]
-        unfinished_times = (each.instant for each in owed.pending() if each.instant >= failure.instant)
-        due_at = next(unfinished_times, failure.instant)  # a run that a caller has triggered has no time of its own
-        is_under_way = due_at <= due_by and has_settling_run(state, schedule, failure)
-        is_settled_by_next_time = not window_ms(state, schedule)
-        yield NextRun(is_under_way, is_settled_by_next_time and _is_due_soon(schedule, now_ms))
-
-
-def _next_run_through_parents(state: State, job: str, due_by: int, now_ms: int) -> NextRun | None:
-    """For a job that other jobs start, as a follow-up or as an item of a group. None if no schedule is behind it.
-
-    Such a run inherits the scheduled time of its parent, and the parent's schedule tells when the next one comes.
-    """
-    failure = state.work.of(job).failure
-    if failure is None or not failure.is_scheduled:
+def _next_run_through_parents(state: State, item: Item, due_by: int, now_ms: int) -> NextRun | None:
+    """For a follow-up, whose parent's schedule tells when the next one comes. None if no schedule is behind it."""
+    if item.instant is None:
         return None
-    jobs = _with_ancestors(state, job)
-    schedules = [each for name in jobs for each in state.schedules.of(name) if not each.is_paused]
-    if not schedules:
+    if item.has_own_time:
+        return NextRun(is_under_way=item.next_run is not None, is_coming_soon=False)
+    jobs = _with_ancestors(state, item.job)
+    due_times = [each.next_due for name in jobs for each in state.schedules.of(name) if not each.is_paused]
+    if not due_times:
         return None
     active_times = (run.scheduled_at or 0 for run in state.active.values() if run.job in jobs)
-    is_under_way = any(failure.due_at < each <= due_by for each in active_times)
-    is_due_soon = any(_is_due_soon(each, now_ms) for each in schedules)
-    return NextRun(is_under_way, is_due_soon or _has_sibling_runs(state, jobs, failure.due_at))
-
-
-def _has_sibling_runs(state: State, jobs: set[str], due_at: int) -> bool:
-    """Whether one of these jobs has runs that wait to start, or an active run for the same time as the failed one.
-
-    A hundred schedules can be due at the same time, each with a follow-up. The success of any follow-up ends the fault.
-    """
-    if any(queue.name in jobs for queue in state.waiting_queues()):
-        return True
-    running = (run for run in state.active.values() if run.job in jobs and run.run not in state.groups)
-    return any(run.scheduled_at == due_at for run in running)
+    is_under_way = any(item.instant < each <= due_by for each in active_times)
+    has_queued_runs = any(queue.name in jobs for queue in state.waiting_queues())
+    return NextRun(is_under_way, has_queued_runs or any(NEVER < each <= now_ms + HOLD_MS for each in due_times))
 
 
 def _with_ancestors(state: State, job: str) -> set[str]:
@@ -112,7 +85,3 @@ def _with_ancestors(state: State, job: str) -> set[str]:
         if parents <= jobs:
             return jobs
         jobs |= parents
-
-
-def _is_due_soon(schedule: Schedule, now_ms: int) -> bool:
-    return schedule.next_due != NEVER and schedule.next_due <= now_ms + HOLD_MS

@@ -9,9 +9,9 @@
 Take a triggered job that is flaky, and no other fault:
 
     Mon 09:00  a run fails     open: a message says that the fault began
-    Mon 09:05  a run succeeds  ended: a message says so
+    Mon 09:05  a retry works   ended: a message says so
     Mon 14:00  a run fails     held back: no message
-    Mon 14:05  a run succeeds  still held back
+    Mon 14:05  a retry works   still held back
     Tue 09:05                  ended: the daily message counts the failure of 14:00
 
 A fault stays open until its end is sent. A fault without a job, such as a full disk, is never held back, and its row
@@ -27,10 +27,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.failure_sightings import unreported_failure
+from slimjobs.core.machine.alerts.closure import closure, must_stay_open
 from slimjobs.core.machine.alerts.growth import has_doubled
 from slimjobs.core.machine.alerts.holding import hold_ms
-from slimjobs.core.machine.alerts.sightings import RESTRICTIONS, Sighting
+from slimjobs.core.machine.alerts.sightings import RESTRICTIONS, Sighting, is_missing_work, unreported_failure
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step, beginning, ending, row_of
 from slimjobs.core.machine.attention.pace import DAY_MS, HOUR_MS, MINUTE_MS
 from slimjobs.eventlog.events.faults import ReportedFault
@@ -96,7 +96,7 @@ def _step_of_open_fault(comparison: Comparison, row: ReportedFault, present: Map
         return Step(Move.GOES_ON, row)
 
     gone = comparison.timer(f"gone {row.key}")
-    is_abandoned_late_work = row.kind == AttentionKind.WORK_LATE and comparison.outcomes.closure(row) is not None
+    is_abandoned_late_work = row.kind == AttentionKind.WORK_LATE and closure(comparison, row) is not None
     retry_expected_by = comparison.after(gone.since, WAIT_FOR_RETRY_MS)
     if is_abandoned_late_work and comparison.now_ms < retry_expected_by:
         return Step(Move.GOES_ON, row, changes_at=retry_expected_by, timer=gone)
@@ -114,6 +114,8 @@ def _row_with_changed_nodes(row: ReportedFault, sighting: Sighting) -> ReportedF
 
 def _step_of_ended_fault(comparison: Comparison, row: ReportedFault, present: Mapping[str, Sighting]) -> Step | None:
     due = _due_sighting(comparison, row, present)
+    if due is None and row.key in present and is_missing_work(row) and not row.is_held_back:
+        return None  # its skipped times are under way
     if due is not None and not row.job:
         return beginning(due, has_returned=True)
     if due is not None and row.kind in RESTRICTIONS:
@@ -125,7 +127,9 @@ def _step_of_ended_fault(comparison: Comparison, row: ReportedFault, present: Ma
     if not _goes_on(comparison, row, present):
         return held  # it returned and is gone again; the daily message will mention it
     back = comparison.timer(f"back {row.key}")
-    held_until = comparison.after(back.since, hold_ms(comparison.state, row, back.since, comparison.now_ms))
+    held_until = comparison.after(
+        back.since, hold_ms(comparison.state, present.get(row.key), back.since, comparison.now_ms)
+    )
     if due is not None and held_until <= comparison.now_ms:
         return beginning(due)._replace(timer=back)  # its message may have to wait, which must not restart the hold
     return held._replace(changes_at=held_until, timer=back)
@@ -134,7 +138,7 @@ def _step_of_ended_fault(comparison: Comparison, row: ReportedFault, present: Ma
 def _held_back_step(comparison: Comparison, row: ReportedFault, due: Sighting | None) -> Step | None:
     """None if the fault has not returned. A failure has returned even if another run has succeeded since."""
     returned = due
-    if returned is None and row.kind == AttentionKind.RUN_FAILED:
+    if returned is None and is_missing_work(row):
         returned = unreported_failure(comparison.state, row.job)
     if row.is_held_back:
         return Step(Move.IS_HELD_BACK, returned or row)
@@ -157,4 +161,4 @@ def _due_sighting(comparison: Comparison, row: ReportedFault, present: Mapping[s
 
 
 def _goes_on(comparison: Comparison, row: ReportedFault, present: Mapping[str, Sighting]) -> bool:
-    return row.key in present or comparison.outcomes.must_stay_open(row, present)
+    return row.key in present or must_stay_open(comparison, row)

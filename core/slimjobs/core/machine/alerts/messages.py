@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.changes import Changes, MessagePart
+from slimjobs.core.machine.alerts.closure import closure
 from slimjobs.core.machine.alerts.descriptions import FaultDescriber
-from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
 from slimjobs.core.machine.alerts.problems import alert_subject
 from slimjobs.core.machine.alerts.selection import MAX_LISTED, faults_to_name
-from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
-from slimjobs.core.machine.alerts.steps import Move
+from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting, fault_key
+from slimjobs.core.machine.alerts.steps import Comparison, Move
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.faults import Fault, FaultList, FaultMessageQueued, ReportedFault
@@ -42,12 +42,12 @@ def needs_all_open_faults(state: State, webhook: str) -> bool:
 class MessageWriter:
     """Writes the messages about the faults of one state. `outages` are the first notices of each."""
 
-    def __init__(self, state: State, outcomes: Outcomes, settings: MachineSettings, outages: tuple[Fault, ...]) -> None:
+    def __init__(self, comparison: Comparison, settings: MachineSettings, outages: tuple[Fault, ...]) -> None:
         self._outages = outages
-        self._state = state
-        self._outcomes = outcomes
+        self._state = comparison.state
+        self._comparison = comparison
         self._leader = settings.name
-        self._describer = FaultDescriber(state, outcomes, settings.default_time_zone)
+        self._describer = FaultDescriber(comparison, settings.default_time_zone, settings.kept_since(comparison.now_ms))
 
     def messages(self, changes: Changes, webhooks: Mapping[str, int], now_ms: int) -> Iterator[FaultMessageQueued]:
         """The messages for the webhooks. Webhooks that get the same message share one event.
@@ -98,7 +98,7 @@ class MessageWriter:
 
     def _is_work_missing(self, fault: AnyFault) -> bool:
         """Such an end is more important than others, since the reader may have to act."""
-        return self._outcomes.closure(fault) is not None
+        return closure(self._comparison, fault) is not None
 
 
 def _is_about_webhook(fault: AnyFault, webhook: str, leader: str) -> bool:

@@ -9,26 +9,21 @@ present fault may take the row of an ended one. Of any further faults, the state
     15:00  one more succeeds, and one fails   the count stays at 4, so nothing seems to begin or end
 
 To reveal the failure of 15:00, the daily message comes every hour while such a fault is newer than the last message.
-
-Each skipped schedule is a fault, so one job can have thousands. Only its first `MAX_SKIPS_PER_JOB` get a row.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
 
 from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.failure_sightings import unreported_failure
-from slimjobs.core.machine.alerts.sightings import Sighting
+from slimjobs.core.machine.alerts.sightings import Sighting, unreported_failure
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step, beginning, row_of
 from slimjobs.core.machine.alerts.survey import (
     MAX_ROWS_PER_KIND,
     Shortlist,
-    SkipQuota,
     Survey,
     is_newer_than_last_message,
 )
@@ -82,8 +77,6 @@ def _count_changes(comparison: Comparison, survey: Survey, kind: str, counted_be
     """Compares the number of present faults with `counted_before`, which was stored with the last message."""
     due = survey.due.get(kind, Shortlist())
     began = max(due.total - counted_before, 0)
-    if kind == AttentionKind.SCHEDULE_SKIPPED:  # it is known when a skip began, so no end can cancel it out
-        began = max(began, due.total_new)
     if comparison.is_leader_new:  # it may not have heard of every fault yet, so it ends none
         return _Counts(began, going_on=counted_before, ended=0)
     going_on = min(counted_before, survey.without_row[kind] - began)
@@ -112,11 +105,9 @@ def _tally_of_kind(
 
     # The shortlisted faults get the free rows, and then the rows of the faults that ended longest ago.
     free_rows = _free_rows(kind, rows, ())
-    quota = SkipQuota(skips_by_job(rows))
-    candidates = [each for each in due.kept if quota.take(each)]
-    missing_rows = max(len(candidates) - free_rows, 0)
+    missing_rows = max(len(due.kept) - free_rows, 0)
     evicted = sorted(evictable, key=lambda row: row.ended_at or 0)[:missing_rows]
-    getting_row = {each.key: each for each in candidates[: free_rows + len(evicted)]}
+    getting_row = {each.key: each for each in due.kept[: free_rows + len(evicted)]}
 
     steps = [_beginning_step(each, gets_row=each.key in getting_row) for each in began]
     for sighting in going_on:
@@ -163,8 +154,3 @@ def _free_rows(kind: str, rows: Mapping[str, ReportedFault], tallies: Sequence[T
     existing = sum(row.kind == kind for row in rows.values())
     added = sum(len(each.getting_row) - len(each.evicted) for each in tallies if each.kind == kind)
     return MAX_ROWS_PER_KIND - existing - added
-
-
-def skips_by_job(rows: Mapping[str, ReportedFault]) -> Counter[str]:
-    """How many skips of each job have a row. That includes those that have ended within a day."""
-    return Counter(row.job for row in rows.values() if row.kind == AttentionKind.SCHEDULE_SKIPPED)

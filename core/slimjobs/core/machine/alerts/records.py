@@ -7,10 +7,9 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.affected_work import unrecorded_work
 from slimjobs.core.machine.alerts.changes import Changes
-from slimjobs.core.machine.alerts.growth import can_grow, with_counts
+from slimjobs.core.machine.alerts.growth import with_counts
+from slimjobs.core.machine.alerts.sightings import is_missing_work
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step
 from slimjobs.eventlog.events.faults import FaultsChanged, ReportedFault
 
@@ -20,10 +19,9 @@ def event_with_message(comparison: Comparison, changes: Changes, webhooks: tuple
     reported = comparison.state.faults
     failures = _counted_failures(changes)
     forgotten = {*changes.expired, *(key for each in changes.tallies for key in each.evicted)}
-    failed_jobs = (each.fault.job for each in failures if each.fault.kind == AttentionKind.RUN_FAILED)
-    counted = {*changes.survey.failing, *failed_jobs}
+    counted = {*changes.survey.failing, *(each.fault.job for each in failures)}
     event = replace(
-        _event(comparison, changes, _noted_rows(changes) | _sent_rows(comparison, changes)),
+        _event(comparison, _noted_rows(changes) | _sent_rows(comparison, changes)),
         webhooks=webhooks,
         forgotten=tuple(key for key in reported.by_key if key in forgotten),
         others=_without_row(changes),
@@ -37,14 +35,14 @@ def event_with_message(comparison: Comparison, changes: Changes, webhooks: tuple
 
 def event_without_message(comparison: Comparison, changes: Changes) -> FaultsChanged | None:
     """What must be recorded even if no message is sent; None if there is nothing."""
-    event = _event(comparison, changes, _noted_rows(changes))
-    return event if event.changed or event.affected else None
+    event = _event(comparison, _noted_rows(changes))
+    return event if event.changed else None
 
 
 def _counted_failures(changes: Changes) -> list[Step]:
     """The steps whose failures or missing times the message counts."""
     in_message = (each for each in changes.steps if changes.is_daily or each.move in (Move.BEGINS, Move.ENDS))
-    return [each for each in in_message if can_grow(each.fault)]
+    return [each for each in in_message if is_missing_work(each.fault)]
 
 
 def _sent_rows(comparison: Comparison, changes: Changes) -> dict[str, ReportedFault]:
@@ -68,15 +66,12 @@ def _without_row(changes: Changes) -> tuple[tuple[str, int], ...]:
     return tuple(sorted((kind, count) for kind, count in counts.items() if count))
 
 
-def _event(comparison: Comparison, changes: Changes, changed: Mapping[str, ReportedFault]) -> FaultsChanged:
+def _event(comparison: Comparison, changed: Mapping[str, ReportedFault]) -> FaultsChanged:
     reported = comparison.state.faults
-    with_row = (each for key, each in changes.present.items() if key in changes.survey.with_row or key in changed)
-    due = filter(comparison.is_due, with_row)
     return FaultsChanged(
         webhooks=reported.webhooks,
-        changed=tuple(changed.values()),
+        changed=tuple(replace(row, seen_at=row.seen_at or comparison.now_ms) for row in changed.values()),
         others=reported.others,
         reminded_at=reported.reminded_at,
         noticed=reported.noticed,
-        affected=tuple(unrecorded_work(comparison.state, due)),
     )

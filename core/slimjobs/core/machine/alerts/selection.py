@@ -1,7 +1,7 @@
 """Picks the few faults that one list of a message names. The list only counts the others.
 
-An outage can skip a thousand schedules of one job while another job fails once. That failure must not be crowded out.
-So the kinds of fault take turns, and within a kind the jobs do.
+An outage can skip times of a thousand jobs while another job fails once. That failure must not be crowded out.
+So the kinds of fault take turns. So do the jobs, one of which may have thousands of paused schedules.
 """
 
 from __future__ import annotations
@@ -10,8 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
-from slimjobs.core.machine.alerts.outcomes import AnyFault
-from slimjobs.core.machine.alerts.sightings import Sighting
+from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting
 
 MAX_LISTED: Final = 10
 

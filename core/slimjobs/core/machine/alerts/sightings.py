@@ -7,15 +7,20 @@ be sent. If the queue of `dump` is paused at 09:00, its sighting has the key `Qu
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from math import inf
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from slimjobs.core.attention import AttentionEntry, AttentionKind
+from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.faults import FailedRun, ReportedFault, failure_key
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.schedules.tables import NEVER, Schedule
+from slimjobs.eventlog.utc import utc_offset_seconds
+from slimjobs.projections.state import State
+from slimjobs.projections.work.missing import Summary
 
 AT_ONCE: Final = 0
 """The `due_at` of a fault that need not last before it is sent."""
@@ -33,7 +38,7 @@ class Sighting(NamedTuple):
     """The time in the entry's text. If a message cannot name all faults, it prefers the recent ones."""
     describe: Callable[[], AttentionEntry]
     due_at: int | None = AT_ONCE
-    """When the fault may first be sent. None if time alone will not make it due, as when a failed run is requeued.
+    """When the fault may first be sent. None if time alone will not make it due, as for a pause with an end.
 
     A sighting that is not due begins no fault, but it keeps a reported one from ending.
     """
@@ -42,14 +47,22 @@ class Sighting(NamedTuple):
     """When a scheduled run is next due whose success would end the fault; `inf` if there is none."""
     is_notice: bool = False
     """It is no fault, and only the daily message lists it."""
-    late_runs: Sequence[RunId] = ()
-    """For late work: all the job's active runs that are past their grace. The entry names only one."""
-    failing_schedules: int = 0
-    """For a failure: how many of the job's schedules have failed, and have not succeeded since."""
-    began_at: int | None = None
-    """For a skip: the first time that the schedule has missed. Further skips change `at`, but are no new fault."""
-    missing_times: int = 0
-    """With `CatchUpSeconds`: the missing times of a skip's schedule, or of a failure's job."""
+    missing: Summary | None = None
+    """For a job's missing work."""
+
+    def described_now(self) -> Sighting:
+        """The same sighting, but its description no longer reads the state, which may change before the next step."""
+        entry = self.describe()
+        return self._replace(describe=lambda: entry)
+
+
+AnyFault = Sighting | ReportedFault
+"""A fault as it is seen now, or as the state remembers it from the message that reported it."""
+
+
+def is_missing_work(fault: AnyFault) -> bool:
+    """Its kind is `ScheduleSkipped` while no run has failed."""
+    return fault.key == failure_key(fault.job)
 
 
 def fault_key(kind: str, job: str = "", subject: str = "") -> str:
@@ -67,11 +80,20 @@ def sighting_of(entry: AttentionEntry, due_at: int | None = AT_ONCE) -> Sighting
     return Sighting(key, entry.kind, entry.job, entry.at or 0, lambda: entry, due_at)
 
 
-def sighting_of_item(item: AttentionItem, due_at: int | None = AT_ONCE) -> Sighting:
+def sighting_of_item(item: AttentionItem) -> Sighting:
     """Like `sighting_of`, for a job's fault whose text has not been written yet."""
-    key = fault_key(item.kind, item.job)
-    return Sighting(key, item.kind, item.job, item.at, item.describe, due_at, late_runs=item.late_runs)
+    return Sighting(fault_key(item.kind, item.job), item.kind, item.job, item.at, item.describe)
 
 
-def next_run_at(schedule: Schedule) -> float:
-    return inf if schedule.next_due == NEVER else schedule.next_due
+def unreported_failure(state: State, job: str) -> Sighting | None:
+    """The job's last final failure, if no message has counted it. Its work may be done by now."""
+    failures = state.faults.failures.get(job)
+    if failures is None or not failures.unreported:
+        return None
+    run = failures.last
+    return sighting_of(replace(failure_entry(job, run.id, run.ended_at), text=failure_text(run)))
+
+
+def failure_text(run: FailedRun) -> str:
+    """The text for a failed run that need not be the job's last run."""
+    return f"a run failed at {utc_offset_seconds(run.ended_at)}"

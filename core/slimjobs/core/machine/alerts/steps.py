@@ -10,10 +10,10 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
-from slimjobs.core.machine.alerts.sightings import Sighting
+from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting
 from slimjobs.eventlog.events.faults import ReportedFault
 from slimjobs.projections.state import State
+from slimjobs.projections.work.missing import Summary
 
 ROW_TEXT_LENGTH: Final = 150
 """How much of a fault's text its row keeps, for the message about its end."""
@@ -31,7 +31,11 @@ class Comparison(msgspec.Struct, frozen=True):
 
     state: State
     now_ms: int
-    outcomes: Outcomes
+    log_index: int
+    log_at: int
+    """The state's index and time when the comparison began. It reads the sightings in steps."""
+    missing: Mapping[str, Summary]
+    """The missing work of the jobs that have a row, once the sightings are read."""
     is_leader_new: bool
     """A leader that was just elected has yet to hear from the members, so a fault that it does not see may exist."""
     may_end: Callable[[ReportedFault], bool]

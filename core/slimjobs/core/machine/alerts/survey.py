@@ -17,17 +17,14 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.sightings import Sighting
+from slimjobs.core.machine.alerts.sightings import Sighting, is_missing_work
 from slimjobs.core.machine.alerts.steps import Comparison
+from slimjobs.core.machine.stepping import Steps
 from slimjobs.eventlog.events.faults import ReportedFault
 from slimjobs.projections.notifications.faults import ReportedFaults
 
 MAX_ROWS_PER_KIND: Final = 100
 """The most faults of one kind that the state tracks one by one. Further ones are only counted."""
-
-MAX_SKIPS_PER_JOB: Final = 10
-"""The most rows that one job's skips get. A job can have 10,000 schedules, and must leave rows for other jobs."""
 
 
 class Shortlist(NamedTuple):
@@ -51,7 +48,7 @@ class Survey(msgspec.Struct, frozen=True):
     due: Mapping[str, Shortlist]
     """The faults without a row that may be sent now, by kind."""
     failing: Collection[str]
-    """The jobs that have a `RunFailed` fault without a row, and a failure in `state.faults.failures`."""
+    """The jobs that have missing work without a row, and a failure in `state.faults.failures`."""
     notices: Shortlist
     """The notices that may be sent now."""
     has_new_notice: bool
@@ -59,8 +56,10 @@ class Survey(msgspec.Struct, frozen=True):
     """When the next sighting becomes due (Unix ms)."""
 
 
-def survey_of(comparison: Comparison, rows: Mapping[str, ReportedFault], sightings: Iterable[Sighting]) -> Survey:
-    """Reads the sightings once. `rows` has the reported faults by key."""
+def survey_of(
+    comparison: Comparison, rows: Mapping[str, ReportedFault], sightings: Iterable[Sighting | None]
+) -> Steps[Survey]:
+    """Reads the sightings once, among which None ends a step. `rows` has the reported faults by key."""
     reported = comparison.state.faults
     with_row: dict[str, Sighting] = {}
     without_row = Counter[str]()
@@ -69,11 +68,11 @@ def survey_of(comparison: Comparison, rows: Mapping[str, ReportedFault], sightin
     notices = _ShortlistBuilder()
     has_new_notice = False
     next_due_at = inf
-    # There are two quotas, so that a job's old skips cannot keep its new ones off the shortlist.
-    new_skips = SkipQuota(Counter())
-    old_skips = SkipQuota(Counter())
 
     for sighting in sightings:
+        if sighting is None:
+            yield
+            continue
         is_due = comparison.is_due(sighting)
         if not is_due and sighting.due_at is not None:
             next_due_at = min(next_due_at, sighting.due_at)
@@ -87,18 +86,13 @@ def survey_of(comparison: Comparison, rows: Mapping[str, ReportedFault], sightin
             continue
 
         if sighting.key in rows:
-            with_row.setdefault(sighting.key, sighting)
+            with_row.setdefault(sighting.key, sighting.described_now())
             continue
 
         without_row[sighting.kind] += 1
         if is_due:
-            is_new = is_newer_than_last_message(reported, sighting)
-            quota = new_skips if is_new else old_skips
-            if quota.take(sighting):
-                due[sighting.kind].add(sighting, is_new)
-            else:
-                due[sighting.kind].count(is_new)
-        if sighting.kind == AttentionKind.RUN_FAILED and sighting.job in reported.failures:
+            due[sighting.kind].add(sighting, is_newer_than_last_message(reported, sighting))
+        if is_due and is_missing_work(sighting) and sighting.job in reported.failures:
             failing.add(sighting.job)
 
     shortlists = {kind: builder.build() for kind, builder in due.items()}
@@ -107,7 +101,7 @@ def survey_of(comparison: Comparison, rows: Mapping[str, ReportedFault], sightin
 
 def is_newer_than_last_message(reported: ReportedFaults, fault: Sighting) -> bool:
     """Without a row, only the time of a fault hints at whether a message has reported it."""
-    return (fault.began_at or fault.at) > reported.written_at
+    return fault.at > reported.written_at
 
 
 def _is_new_notice(reported: ReportedFaults, notice: Sighting) -> bool:
@@ -115,20 +109,6 @@ def _is_new_notice(reported: ReportedFaults, notice: Sighting) -> bool:
     are_all_keys_known = len(reported.noticed) < MAX_ROWS_PER_KIND  # the state has only the keys of one shortlist
     is_unsent = are_all_keys_known and notice.key not in reported.noticed
     return is_unsent or (notice.due_at or 0) > reported.reminded_at
-
-
-class SkipQuota:
-    """Allows each job `MAX_SKIPS_PER_JOB` skips. It keeps its counts in `used_by_job`."""
-
-    def __init__(self, used_by_job: Counter[str]) -> None:
-        self._used_by_job = used_by_job
-
-    def take(self, fault: Sighting) -> bool:
-        """Counts a skip, and tells whether it is within its job's quota. Any other kind of fault always is."""
-        if fault.kind != AttentionKind.SCHEDULE_SKIPPED:
-            return True
-        self._used_by_job[fault.job] += 1
-        return self._used_by_job[fault.job] <= MAX_SKIPS_PER_JOB
 
 
 class _ShortlistBuilder:
@@ -139,19 +119,15 @@ class _ShortlistBuilder:
         self._new_count = 0
         self._heap: list[tuple[bool, float, int, int, Sighting]] = []
 
-    def count(self, is_new: bool) -> None:
-        """Counts a sighting that must not be kept."""
+    def add(self, sighting: Sighting, is_new: bool) -> None:
         self._count += 1
         self._new_count += is_new
-
-    def add(self, sighting: Sighting, is_new: bool) -> None:
-        self.count(is_new)
         # Among equals, the sighting that was added first wins. So the heap never compares two sightings themselves.
-        ranked = (is_new, sighting.next_run_at, sighting.at, -self._count, sighting)
+        rank = is_new, sighting.next_run_at, sighting.at, -self._count
         if len(self._heap) < MAX_ROWS_PER_KIND:
-            heappush(self._heap, ranked)
-        else:
-            heappushpop(self._heap, ranked)  # drops the one with the lowest rank
+            heappush(self._heap, (*rank, sighting.described_now()))
+        elif rank > self._heap[0][:-1]:
+            heappushpop(self._heap, (*rank, sighting.described_now()))  # drops the one with the lowest rank
 
     def build(self) -> Shortlist:
         kept = tuple(ranked[-1] for ranked in sorted(self._heap, reverse=True))

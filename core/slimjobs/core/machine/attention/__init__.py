@@ -10,7 +10,7 @@ informs. Entries are not stored: each request computes them again. Take a nightl
 Entries have four sources:
 
     source                  examples                                     how every node learns it
-    the state               failures, skips, pauses, late work           from the log
+    the state               missing work, pauses, late work              from the log
     one node or its runner  refused hooks, an invalid configuration      member report -> leader -> `ClusterView`
     the leader              stuck or blocked runs, separate runners      `ClusterView`
     the history             a failure from before event level 6          from its own store
@@ -25,11 +25,11 @@ Begin with `listing`, which builds the response for one caller from two parts:
 - `service` has the problems and the `findings`, including those of `stuck_runs`, `hooks` and `unreachable_members`.
   `blocked_runs` has those of runs that cannot start, and `outdated_runs` their remedy.
 
-`extent` then adds how many of a job's schedules are affected, and `shortening` applies the caller's limit. `lasting`
+`missing_work` reads a job's list, and `missing_fault` words it. `shortening` applies the caller's limit. `lasting`
 selects the entries that may be intended, which the alerts send only after a day. `outages` has the notice of an outage,
 which is listed only on request.
 
-A request reads all this in steps, between which the state may change (`machine.stepping`). The alerts read it at once.
+Requests and alerts read all this in steps, between which the state may change (`machine.stepping`).
 
 Late work takes the most code. Read `grace` for the formula, and `lateness` for the search that applies it.
 """

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import NamedTuple
 
 from slimjobs.core.attention import AttentionEntry
-from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.work.missing import Summary
 
 
 class AttentionItem(NamedTuple):
@@ -21,11 +21,11 @@ class AttentionItem(NamedTuple):
     describe: Callable[[], AttentionEntry]
     """It reads the state, so call it in the step that has yielded the item."""
     schedule: ScheduleId | None = None
-    """The schedule that has failed, was skipped or is paused."""
+    """The schedule that was skipped or is paused."""
     may_be_worker: bool = False
     """Whether this late work is a notice only because its run may be a permanent worker."""
-    late_runs: Sequence[RunId] = ()
-    """All of the job's active runs that are a fault. The entry names only the worst."""
+    missing: Summary | None = None
+    """For missing work. Without a `total` all of it is paused, and the item is not listed."""
 
 
 def item_of(entry: AttentionEntry) -> AttentionItem:

@@ -30,14 +30,17 @@ def _since(state: State, item: AttentionItem) -> int | None:
             return None if state.schedules.by_id[item.schedule].author is Author.EXTERNAL else item.at
         case AttentionKind.WORK_LATE if item.may_be_worker:
             return item.at
+    restriction = restriction_of(state, item)
+    return None if restriction is None or restriction.until is None else restriction.since
+
+
+def restriction_of(state: State, item: AttentionItem) -> Restriction | None:
+    """The pause or limit that the item is about. It may have ended since an earlier step has found it."""
+    match item.kind:
         case AttentionKind.QUEUE_PAUSED:
-            return _planned_since(state.restrictions.pauses[item.job])
+            return state.restrictions.pauses.get(item.job)
         case AttentionKind.QUEUE_LIMITED:
-            return _planned_since(state.restrictions.limits[item.job])
+            return state.restrictions.limits.get(item.job)
         case AttentionKind.POOL_PAUSED:
-            return _planned_since(state.pools.pauses[item.describe().subject])
+            return state.pools.pauses.get(item.describe().subject)
     return None
-
-
-def _planned_since(restriction: Restriction) -> int | None:
-    return None if restriction.until is None else restriction.since

@@ -33,8 +33,9 @@ from slimjobs.core.machine.attention.waits import Waits
 from slimjobs.core.machine.attention.workers import as_worker, may_restart_worker
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import Queue, State, queued_numbers
+from slimjobs.projections.state import Queue, State
 from slimjobs.projections.work.catch_up import window_ms
+from slimjobs.projections.work.missing import summary_of_schedule
 from slimjobs.projections.work.owed import Claim, Owed, Pending
 from slimjobs.projections.work.unmet import MISSED, Cause, Unmet
 
@@ -46,7 +47,7 @@ def may_be_late(moment: Moment, schedule: Schedule, owed: Owed) -> bool:
     """A quick check, which rules out most schedules."""
     if moment.now_ms - owed.oldest < NOTICE_AFTER_MS:
         return False
-    return not (is_lateness_tolerated(schedule) or _is_listed_as_failed_or_skipped(moment.state, schedule, owed))
+    return not (is_lateness_tolerated(schedule) or _has_fault_of_its_own(moment.state, schedule, owed))
 
 
 def find_late_times(moment: Moment, waits: Waits, schedule: Schedule, owed: Owed) -> list[Late]:
@@ -75,39 +76,13 @@ def find_late_times(moment: Moment, waits: Waits, schedule: Schedule, owed: Owed
     return [each for each in found if each is not None]
 
 
-def has_settling_run(state: State, schedule: Schedule, unmet: Unmet) -> bool:
-    """Whether an unfinished run will settle this skipped or failed time if it succeeds.
-
-    That is a run for this time or a later one, or a run that a caller has since triggered with the schedule's input.
-    With `CatchUpSeconds`, only a run for this very time counts.
-    """
-    owed = state.owed.by_id[schedule.schedule]
-    if window_ms(state, schedule):
-        return bool(owed.runs_for(unmet.instant))
-    latest = owed.latest_pending()
-    if latest is not None and latest.instant >= unmet.instant:
-        return True
-    by_hand = owed.by_hand
-    if by_hand is None:
+def _has_fault_of_its_own(state: State, schedule: Schedule, owed: Owed) -> bool:
+    """Missing work is a fault anyway. But without `CatchUpSeconds`, the run for a skipped time may be late."""
+    if not owed.packed_unmet:
         return False
-    if by_hand in state.active:
-        return state.active[by_hand].enqueued_at >= unmet.instant
-    return by_hand in state.queued and queued_numbers(state.queued[by_hand]).at >= unmet.instant
-
-
-def missed_to_list(state: State, schedule: Schedule, owed: Owed) -> Unmet | None:
-    """The latest missed time, unless a run will settle it. With `CatchUpSeconds`, only its success ends that."""
-    missed = owed.latest(MISSED)
-    if missed is None:
-        return None
     if window_ms(state, schedule):
-        is_counted_by_failure = missed.cause is Cause.UNLISTED and owed.has(Cause.FAILED)
-        return None if is_counted_by_failure else missed
-    return None if has_settling_run(state, schedule, missed) else missed
-
-
-def _is_listed_as_failed_or_skipped(state: State, schedule: Schedule, owed: Owed) -> bool:
-    return owed.has(Cause.FAILED) or missed_to_list(state, schedule, owed) is not None
+        return owed.missing_count > 0
+    return not summary_of_schedule(state, schedule).is_catching_up
 
 
 def _oldest_unfinished(schedule: Schedule, owed: Owed) -> Pending | None:

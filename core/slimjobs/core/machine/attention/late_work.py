@@ -70,33 +70,28 @@ class LateEntries:
         watch = self._state.conditions.get("Jobs")  # the leader's watch of the orchestrator
         if self._viewer.has_role and watch is not None and watch.detail:
             return  # the watch has failed, so no run can start or end. A caller with a role sees that as a problem
-        worst, late_runs = yield from self._find_by_job(others, budget)
+        worst = yield from self._find_by_job(others, budget)
         for late in sorted(worst, key=lambda late: late.job):
             describe = partial(self._entry, late)
             item = AttentionItem(AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe)
-            yield item._replace(may_be_worker=late.may_be_worker, late_runs=late_runs.get(late.job, ()))
+            yield item._replace(may_be_worker=late.may_be_worker)
 
-    def _find_by_job(
-        self, others: Iterable[AttentionEntry], budget: StepBudget
-    ) -> Steps[tuple[Collection[Late], dict[str, list[RunId]]]]:
-        """Returns the most serious late work of each job, and by job all active runs whose lateness is a fault."""
+    def _find_by_job(self, others: Iterable[AttentionEntry], budget: StepBudget) -> Steps[Collection[Late]]:
+        """Returns the most serious late work of each job."""
         explained = {each.job for each in others if each.is_fault and each.kind in _KINDS_THAT_EXPLAIN_LATENESS}
         worst: dict[str, Late] = {}
-        late_runs: dict[str, list[RunId]] = {}
         for late in find_late(self._moment, budget):
             if late is None:  # the step ends, and the runs that were found may be gone in the next one
                 self._described = {job: self._entry(each) for job, each in worst.items()}
                 yield
                 continue
-            if late.is_fault and late.run is not None and late.run in self._state.active:
-                late_runs.setdefault(late.job, []).append(late.run)
             is_worse = late.job not in worst or self._seriousness(late) > self._seriousness(worst[late.job])
             if not is_worse or late.job in explained:
                 continue
             if self._may_see(late) and not self._awaits_listed_dependency(late):
                 worst[late.job] = late
                 self._described.pop(late.job, None)
-        return worst.values(), late_runs
+        return worst.values()
 
     def _seriousness(self, late: Late) -> tuple[bool, bool, bool, int]:
         """Faults are the worst, and then possible workers. Among equals, a known cause wins, and then the oldest."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
+from itertools import chain
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
@@ -13,22 +14,23 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import DismissJob
 from slimjobs.core.machine.attention.blocked_runs import for_viewer
-from slimjobs.core.machine.attention.extent import Extent
-from slimjobs.core.machine.attention.item import AttentionItem
+from slimjobs.core.machine.attention.item import AttentionItem, item_of
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.outages import recent_outages
-from slimjobs.core.machine.attention.schedules import count_missed
+from slimjobs.core.machine.attention.schedules import schedule_items
 from slimjobs.core.machine.attention.service import service_entries
 from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import AttentionList, Holdups, ShowAttention
 from slimjobs.core.machine.requests.reads import ReadContext
 from slimjobs.core.machine.state_cache import state_key
-from slimjobs.core.machine.stepping import StepBudget, Steps, at_once, remaining_schedules
-from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right
+from slimjobs.core.machine.stepping import UNLIMITED, StepBudget, Steps, at_once, remaining_schedules
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right, Rights
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.state import State
 
 MAX_LISTED: Final = 100
-"""One outage can skip thousands of schedules. Beyond this many of a kind and severity, they are only counted."""
+"""Thousands of schedules may be paused. Beyond this many of a kind and severity, they are only counted."""
 
 _SUMMARIES: Final[dict[str, tuple[str, str]]] = {
     AttentionKind.SCHEDULE_PAUSED: ("schedules are paused", "slimjobs schedule list"),
@@ -53,20 +55,15 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
 def count_faults(
     state: State, holdups: Holdups | None, findings: Collection[AttentionEntry], now_ms: int, budget: StepBudget
 ) -> Steps[int]:
-    """The schedules with a missed time. With the leader's `holdups`, also the fault `WorkLate`."""
-
-    def search() -> Steps[int]:
-        count = yield from count_missed(state, budget)
-        if holdups is None:
-            return count
-        for item in StateEntries(state, ADMINISTRATOR, now_ms, 0, budget).late_work(holdups, findings):
-            if item is None:
-                yield
-            else:
-                count += item.is_fault
-        return count
-
-    return _confirmed(state, search, bool)
+    """The faults of the kind `WorkLate`. Only the leader has the `holdups` to find them."""
+    count = 0
+    late = () if holdups is None else StateEntries(state, ADMINISTRATOR, now_ms, 0, budget).late_work(holdups, findings)
+    for item in late:
+        if item is None:
+            yield
+        else:
+            count += item.is_fault
+    return count
 
 
 def _confirmed(state: State, search: Callable[[], Steps[_T]], has_fault: Callable[[_T], bool]) -> Steps[_T]:
@@ -92,7 +89,7 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
     of_state = StateEntries(state, query.rights, ctx.now_ms, kept_since, budget)
     schedules = (each for job in list(state.schedules.by_job) for each in remaining_schedules(state, job))
     items = of_state.items(schedules, query.holdups or Holdups(), of_service, query.failures)
-    listed = yield from _capped(_without_repeated_failures(items))
+    listed = yield from _capped(items)
     entries = [
         *(recent_outages(state, query.rights, ctx.now_ms) if query.with_outages else ()),
         *(each for each in (*query.failures, *of_service) if not each.job),
@@ -100,11 +97,19 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
         *(each for each in of_service if each.job),
     ]
     entries.sort(key=lambda each: (not each.is_fault, each.job, each.kind == AttentionKind.WORK_LATE))
-    entries = yield from Extent(state, query.rights, of_state.failures, kept_since, budget).add_to(entries)
     if query.rights.has_role:
-        return entries
+        return [_with_alias(state, each, query.rights) for each in entries]
     still_public = set(access.usable_jobs(state, query.rights, Right.SEE, {each.job for each in entries}))
     return [each for each in entries if not each.job or each.job in still_public]
+
+
+def _with_alias(state: State, entry: AttentionEntry, viewer: Rights) -> AttentionEntry:
+    """Adds the alias of the schedule that is the entry's subject, or for which that subject is an unfinished run."""
+    run = parse_run_id(entry.subject) if entry.job and not entry.alias else None
+    schedule = None if run is None else state.schedules.by_id.get(state.owed.schedule_of(run) or ScheduleId(run))
+    if schedule is None or not access.may_use_job(state, viewer, Right.READ, schedule.job):
+        return entry
+    return replace(entry, alias=schedule.alias)
 
 
 def notices_to_dismiss(
@@ -121,23 +126,12 @@ def notices_to_dismiss(
 
     of_state = StateEntries(state, command.rights, now_ms, kept_since)
     paused = (each for each in state.schedules.of(command.job) if each.is_paused)
-    items = of_state.items(paused, Holdups(holdups.reasons if holdups else ()), (), ())
+    of_queues = map(item_of, at_once(of_state.of_queues()))
+    workers = of_state.late_work(Holdups(holdups.reasons if holdups else ()), ())
+    may_read = access.may_use_job(state, command.rights, Right.READ, command.job)
+    items = chain(of_queues, schedule_items(state, paused if may_read else (), now_ms, UNLIMITED), workers)
     lasting = (each for each in filter(None, items) if each.job == command.job and is_lasting(each))
     return tuple(at_once(_capped(lasting)))
-
-
-def _without_repeated_failures(items: Iterable[AttentionItem | None]) -> Iterator[AttentionItem | None]:
-    """Keeps the failure of a schedule only if it has a run, and neither its job nor that run is listed already."""
-    jobs, runs = set[str](), set[str]()
-    for item in items:
-        if item is not None and item.kind == AttentionKind.RUN_FAILED:
-            run = item.describe().subject
-            if item.schedule is None:
-                jobs.add(item.job)
-                runs.add(run)
-            elif not run or item.job in jobs or run in runs:
-                continue
-        yield item
 
 
 def _capped(items: Iterable[AttentionItem | None]) -> Steps[list[AttentionEntry]]:
@@ -146,6 +140,9 @@ def _capped(items: Iterable[AttentionItem | None]) -> Steps[list[AttentionEntry]
     for item in items:
         if item is None:
             yield
+        elif item.missing is not None:
+            if item.missing.total:
+                entries.append(item.describe())
         elif item.kind in _SUMMARIES:
             selections[item.kind, item.is_fault].add(item)
         else:

@@ -8,14 +8,15 @@ The poll's next run has settled its times within a second, so without this notic
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from datetime import date, datetime
 from typing import Final
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
 from slimjobs.core.decide.schedules.catch_up import MAX_GAP_MS
-from slimjobs.core.machine.attention.missing_times import period_command, possible_days
 from slimjobs.eventlog.events.roles import Right, Rights
-from slimjobs.eventlog.utc import utc_offset_seconds
+from slimjobs.eventlog.utc import DAY_MS, utc_offset_seconds
 from slimjobs.projections.state import State
 from slimjobs.projections.work.outages import Outage
 
@@ -64,6 +65,14 @@ def _remedy(outage: Outage, counts: Mapping[str, tuple[int, int]]) -> str:
     if not jobs:
         return ""
     ends = outage.since, outage.last_skipped
-    days = [day for zone in outage.zones for instant in ends for day in possible_days(instant, zone)]
-    command = period_command(jobs[0] if len(jobs) == 1 else "JOB", min(days), max(days))
+    days = [day for zone in outage.zones for instant in ends for day in _possible_days(instant, zone)]
+    command = f"slimjobs schedule run --from {min(days)} --to {max(days)} {jobs[0] if len(jobs) == 1 else 'JOB'}"
     return f"if a job needs a run for each skipped time: {command}"
+
+
+def _possible_days(instant: int, zone: str) -> list[date]:
+    """The day of this time in the zone, or the days that it can have if this node lacks the zone."""
+    try:
+        return [datetime.fromtimestamp(instant // 1000, ZoneInfo(zone)).date()]
+    except ZoneInfoNotFoundError:
+        return _possible_days(instant - DAY_MS, "UTC") + _possible_days(instant + DAY_MS, "UTC")

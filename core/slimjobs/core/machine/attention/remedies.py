@@ -6,14 +6,13 @@ from typing import NamedTuple
 
 from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.decide import access
-from slimjobs.core.machine.attention.missing_times import check_unknown
 from slimjobs.core.machine.stepping import StepBudget, Steps, remaining_schedules
 from slimjobs.eventlog.events.roles import Right, Rights
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import Author, schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import State
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work.owed import Pending
 from slimjobs.projections.work.unmet import Cause, Unmet
 
@@ -29,12 +28,12 @@ class Remedies(NamedTuple):
     def for_time(self, schedule: Schedule, unmet: Unmet) -> str:
         """The command for one unmet time. Its run may be private, so an external caller does not get its id."""
         if unmet.cause is Cause.UNKNOWN:
-            return for_unknown_time(schedule)
+            return f"check whether the work was done: slimjobs missing {schedule.job}"
         if (run := unmet.run_to_retry(self.kept_since)) is None:
             return make_up(schedule, unmet.instant)
         if not self.viewer.has_role:
             return _run_schedule(schedule)
-        return f"slimjobs retry {schedule.job}/{run_id_text(run)}"
+        return retry_command(schedule.job, run)
 
     def for_overdue(self, job: str, budget: StepBudget) -> Steps[str]:
         """The command for the latest time that the job's schedules owe, or else for a run like their last one."""
@@ -65,9 +64,9 @@ class Remedies(NamedTuple):
         return f"slimjobs run {job}" if last_fired is None else _run_schedule(last_fired)
 
 
-def for_unknown_time(schedule: Schedule) -> str:
-    target = f"{schedule.job}/{schedule_id_text(schedule.schedule)}"
-    return check_unknown(target, f"slimjobs dismiss {target}")
+def retry_command(job: str, run: RunId) -> str:
+    """A run of `Default` has a name of its own, which the command does not need."""
+    return f"slimjobs retry {'' if job == DEFAULT_DEFINITION else f'{job}/'}{run_id_text(run)}"
 
 
 def make_up(schedule: Schedule, instant: int) -> str:

@@ -1,4 +1,4 @@
-"""Assembles the faults and notices of jobs, schedules and pools. `listing` and `alerts.sightings` both read this."""
+"""Assembles the faults and notices of jobs, schedules and pools. `listing` and `alerts.finder` both read this."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from collections.abc import Iterable, Iterator
 
 from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide import access
-from slimjobs.core.machine.attention.failures import Failures
+from slimjobs.core.machine.attention.failures import failure_items
 from slimjobs.core.machine.attention.item import AttentionItem, item_of
 from slimjobs.core.machine.attention.late_work import LateEntries
 from slimjobs.core.machine.attention.queues import job_entries, pool_entries
 from slimjobs.core.machine.attention.remedies import Remedies
-from slimjobs.core.machine.attention.schedules import lost_pauses, removed_time_entries, schedule_items
+from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_items
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.requests.reads import visible_pools
 from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, still_in
@@ -35,9 +35,8 @@ class StateEntries:
         self._viewer = viewer
         self._now_ms = now_ms
         self._kept_since = kept_since
-        self._remedies = Remedies(state, viewer, kept_since)
+        self.remedies = Remedies(state, viewer, kept_since)
         self._jobs = dict.fromkeys(self._allowed(Right.SEE, existing_definitions(state)))
-        self.failures = Failures(state, viewer, self._jobs, kept_since, budget)
         self._of_queues: list[AttentionEntry] | None = None
 
     def of_queues(self) -> Steps[list[AttentionEntry]]:
@@ -46,7 +45,7 @@ class StateEntries:
             self._of_queues = []
             for queue in still_in(self._state.queues, self._jobs):
                 self._of_queues += yield from job_entries(
-                    self._state, queue.name, self._viewer, self._remedies, self._budget
+                    self._state, queue.name, self._viewer, self.remedies, self._budget
                 )
                 yield from self._budget.spend(VISITS_PER_JOB)
         return self._of_queues
@@ -66,14 +65,13 @@ class StateEntries:
         state, viewer = self._state, self._viewer
         with_schedules = dict.fromkeys(self._allowed(Right.READ, state.schedules.by_job))
         pools = visible_pools(state, viewer, with_holders=False) if state.pools.pauses else ()
-        yield from self.failures.items(from_history)
+        yield from failure_items(self.remedies, self._jobs, from_history, self._budget)
         of_queues = yield from self.of_queues()
         yield from map(item_of, (*of_queues, *pool_entries(pools, viewer)))
         now_ms = max(self._now_ms, state.at)
         visible = (each for each in schedules if each.job in with_schedules)
-        yield from schedule_items(state, visible, self._remedies, now_ms, self._budget)
+        yield from schedule_items(state, visible, now_ms, self._budget)
         yield from map(item_of, lost_pauses(state, with_schedules, now_ms))
-        yield from map(item_of, list(removed_time_entries(state, self._allowed(Right.READ, state.removed_times))))
         yield from self.late_work(holdups, of_service)
 
     def late_work(self, holdups: Holdups, of_service: Iterable[AttentionEntry]) -> Iterator[AttentionItem | None]:

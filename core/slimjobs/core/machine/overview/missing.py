@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from slimjobs.core.machine.attention import missing_times
 from slimjobs.core.machine.overview.views import MissingWork
 from slimjobs.core.machine.stepping import StepBudget, Steps, remaining_schedules
 from slimjobs.eventlog.events.roles import Rights
@@ -60,16 +59,13 @@ class MissingFinder:
                 continue
             if newest is None or owing.latest.last_time > newest.latest.last_time:
                 newest = owing
-            count = missing_times.count_of(self._state, owing.schedule)
+            count = owing.owed.missing_count if window_ms(self._state, owing.schedule) else 0
             schedules += 1
             times += count
             is_counted = is_counted and count > 0
             is_in_progress = is_in_progress and self._is_in_progress(owing, count)
         if newest is None:
             return None
-        if schedules == 1 and not times and not is_in_progress and self._viewer.has_role:
-            times = self._count_skipped(newest)
-            is_counted = times > 0
         return MissingWork(
             job=newest.schedule.job,
             schedule=schedule_id_text(newest.schedule.schedule),
@@ -79,13 +75,6 @@ class MissingFinder:
             times=times if is_counted else None,
             in_progress=is_in_progress,
         )
-
-    def _count_skipped(self, owing: _Owing) -> int:
-        """The number in the fault of a schedule without `CatchUpSeconds`; 0 if it is not that of all missing times."""
-        if owing.owed.has(Cause.FAILED):
-            return 0
-        skipped = missing_times.without_run(self._state, owing.schedule)
-        return skipped.total if skipped is not None and skipped.is_complete else 0
 
     def _is_in_progress(self, owing: _Owing, count: int) -> bool:
         if count:

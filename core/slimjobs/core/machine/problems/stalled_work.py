@@ -23,6 +23,7 @@ from slimjobs.projections.queues.restrictions import is_halted, needed_now
 from slimjobs.projections.runs.follow_ups import DROPS_LISTED_MS
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import Queue, State
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 
 QUEUED_BYTES_PERCENT: Final = 80
 """Whether a trigger fits depends on its size, so this limit is listed before it is reached."""
@@ -117,7 +118,8 @@ class StallFinder:
                     yield Problem(text, ProblemKind.DEPENDENCY_OF_NO_JOB, name=name, subject=name)
 
     def _follow_up_problems(self, state: State) -> Iterator[Problem]:
-        for target, dropped in state.dropped_follow_ups.items():
+        """From the event level of the list on, a dropped follow-up is missing work instead."""
+        for target, dropped in state.dropped_follow_ups.items() if state.level < LIST_LEVEL else ():
             if self._now_ms - dropped.at < DROPS_LISTED_MS:
                 runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
                 last = f"last after run {run_id_text(dropped.parent)}"

@@ -13,7 +13,7 @@ import msgspec
 from slimjobs.core.decide import validation
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.attention.listing import show_attention
-from slimjobs.core.machine.attention.missing_times import count_by_definition
+from slimjobs.core.machine.attention.missing_work import count_missing
 from slimjobs.core.machine.requests import queries, reads
 from slimjobs.core.machine.stepping import Steps
 from slimjobs.projections import views
@@ -73,8 +73,10 @@ def _show_gauges(query: queries.ShowGauges, ctx: QueryContext) -> Steps[Gauges]:
     gauges = reads.show_gauges(query, ctx)
     yield from ctx.budget.spend(len(ctx.state.schedules.by_id) + len(ctx.state.queues))
     faults = yield from ctx.count_faults()
-    missing = yield from count_by_definition(ctx.state, ctx.budget)
-    return msgspec.structs.replace(with_missing_times(gauges, ctx.state, query.rights, missing), faults=faults)
+    missing, skipped = yield from count_missing(ctx.state, ctx.budget, ctx.kept_since)
+    return msgspec.structs.replace(
+        with_missing_times(gauges, ctx.state, query.rights, missing), faults=faults + skipped
+    )
 
 
 def _by_type(rows: Iterable[QuerySpec[Any]]) -> dict[type, QuerySpec[Any]]:

@@ -59,7 +59,6 @@ _SUBJECTS: Final[Mapping[str, str]] = {
     AttentionKind.IMAGE_NOT_PULLED: "cannot pull its image",
 }
 
-_DISMISSIBLE: Final = AttentionKind.RUN_FAILED, AttentionKind.SCHEDULE_SKIPPED
 _UTC_TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\+00:00")
 
 _BEGAN: Final = "Fault"
@@ -123,7 +122,7 @@ class FaultMessage:
         outages = tuple(each for each in queued.notices.listed if each.kind == AttentionKind.OUTAGE)
         lasting = FaultList(queued.notices.count - len(outages), queued.notices.listed[len(outages) :])
         paragraphs = [_LOSS] if queued.follows_loss else []
-        paragraphs += ("\n".join(filter(None, self._lines(_NOTICE, each, each.job))) for each in outages)
+        paragraphs += ("\n".join(filter(None, self._lines(_NOTICE, each))) for each in outages)
         paragraphs += self._paragraphs(_BEGAN, queued.began, "began")
         if queued.ongoing.listed:
             paragraphs += self._paragraphs("Not resolved", queued.ongoing, "went on")
@@ -137,12 +136,8 @@ class FaultMessage:
         return "\n\n".join(paragraphs)
 
     def _paragraphs(self, label: str, faults: FaultList, verb: str) -> Iterator[str]:
-        commands = {each.make_up_command for each in faults.listed if each.make_up_command in each.remedy}
         for fault in faults.listed:
-            is_repeated = fault.make_up_command in commands
-            commands.add(fault.make_up_command)
-            shown = replace(fault, make_up_command="") if is_repeated else fault
-            yield "\n".join(filter(None, self._lines(label, shown, _to_dismiss(fault))))
+            yield "\n".join(filter(None, self._lines(label, fault)))
         if more := faults.count - len(faults.listed):
             noun = "notice" if label == _NOTICE else "fault"
             count = _count(more, f"more {noun}" if faults.listed else noun)
@@ -151,22 +146,22 @@ class FaultMessage:
                 verb += ", and their work may be missing too"
             yield " ".join(filter(None, (f"{count} {verb}. See 'slimjobs {command}'.", self._links.page(""))))
 
-    def _lines(self, label: str, fault: Fault, to_dismiss: str) -> Iterator[str | None]:
+    def _lines(self, label: str, fault: Fault) -> Iterator[str | None]:
         run, nodes = fault.failed_run, f" (on {', '.join(fault.nodes)})" if fault.nodes else ""
         if label == _ENDED and fault.outcome is not FaultOutcome.CLOSED:
             yield f"{fault.outcome or label}: {fault.job or 'the service'} (was: {_local_text(fault)}){nodes}"
         else:
             yield f"{fault.outcome or label}: {f'{fault.job}: ' if fault.job else ''}{_local_text(fault)}{nodes}"
-        yield alias_line(self._alias(fault))
+        yield from (
+            alias_line(self._aliases.get(each, "")) for each in (fault.schedule, *fault.further_schedules) if each
+        )
         if run is not None:
             yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"
             yield parameters_line(self._parameters_of(run.run))
-        if fault.failing_schedules > 1:
-            yield f"Failing schedules: {fault.failing_schedules}"
         if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
             yield fault.list_command and f"To list them: {fault.list_command}"
-        yield from _advice(label, fault, to_dismiss)
+        yield from _advice(label, fault)
         yield self._links.page(fault.page)
         if run is not None:
             yield (logs := self._logs(fault)) and f"Logs: {logs}"
@@ -226,33 +221,22 @@ class FaultMessage:
 
 
 def _outcome(ended: FaultList) -> str:
-    """The label of all these ends. Closed faults are listed first, but skips that were only counted have no outcome."""
-    outcome = next((each.outcome for each in ended.listed), None)
-    has_skips = any(each.kind == AttentionKind.SCHEDULE_SKIPPED for each in ended.listed)
-    if outcome is FaultOutcome.RESOLVED and has_skips and ended.count > len(ended.listed):
-        return _ENDED
-    return outcome or _ENDED
+    """The label of all these ends. Closed faults are listed first, but those that were only counted have no outcome."""
+    return next((each.outcome for each in ended.listed), None) or _ENDED
 
 
-def _advice(label: str, fault: Fault, to_dismiss: str) -> Iterator[str]:
+def _advice(label: str, fault: Fault) -> Iterator[str]:
     lead = {_ENDED: "If you need this work", _NOTICE: "If this is not intended"}.get(label, "What to do")
     if fault.remedy:
         yield f"{'What to do' if fault.remedy.startswith('if ') else lead}: {fault.remedy}"
     if fault.retry_command:
         yield f"To run it again: {fault.retry_command}"
-    if fault.make_up_command:
+    if fault.make_up_command not in fault.remedy:
         yield f"To make up for all its schedules: {fault.make_up_command}"
     if label == _NOTICE and fault.job:
-        yield f"If it is intended: slimjobs dismiss {fault.job}"
-    elif label != _ENDED and fault.kind in _DISMISSIBLE:
-        yield f"If you do not need this work: slimjobs dismiss {to_dismiss}"
-
-
-def _to_dismiss(fault: Fault) -> str:
-    """The fault's schedule or run, unless it is about several. The job may have other work that is still wanted."""
-    has_several_runs = not fault.failing_schedules and fault.failures > 1
-    is_about_several = has_several_runs or fault.failing_schedules > 1 or fault.make_up_command
-    return fault.job if is_about_several else fault.page.replace("/schedules/", "/") or fault.job
+        yield f"If it is intended: slimjobs dismiss --notices {fault.job}"
+    elif fault.dismiss_command:
+        yield f"If you do not need this work: {fault.dismiss_command}"
 
 
 def _local_text(fault: Fault) -> str:

@@ -1,0 +1,124 @@
+"""Reads the missing work (`projections.work.missing`) that one caller may see, in steps (`stepping`)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from slimjobs.core.decide import access
+from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, remaining_schedules, still_in
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right, Rights
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work import missing
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
+from slimjobs.projections.work.missing import NOTHING, START, Item, Position, RunScope, Summary
+
+_VISITS_PER_SUMMARY: Final = 10
+_ENTRIES_PER_VISIT: Final = 10
+_VISITS_PER_ITEM: Final = 3
+
+
+class MissingWork:
+    """`kept_since`: the history has the runs that ended since then. Only below event level 11 are older ones listed."""
+
+    def __init__(self, state: State, viewer: Rights, budget: StepBudget = UNLIMITED, kept_since: int = 0) -> None:
+        self._state = state
+        self._viewer = viewer
+        self._budget = budget
+        self._kept_since = kept_since if state.level < LIST_LEVEL else 0
+
+    def jobs(self) -> list[str]:
+        """The names that may have missing work, sorted."""
+        state = self._state
+        with_runs = state.failed_runs if state.level >= LIST_LEVEL else state.work
+        with_times = state.schedules.by_job if state.owed.by_id else ()
+        names = sorted({*with_runs, *with_times, *state.removed_times})
+        return list(access.usable_jobs(state, self._viewer, Right.READ, names))
+
+    def summary(self, job: str) -> Steps[Summary]:
+        """Of the job's `items`, and of what is only counted."""
+        if not self._may_read(job):
+            return NOTHING
+        return (yield from self._summary(job, self._scope(job)))
+
+    def summaries(self) -> Iterator[tuple[str, Summary] | None]:
+        """For each of the `jobs` that has any, what belongs to its fault. No item is in two of them."""
+        for job in self.jobs():
+            summary = yield from self._summary(job, self._scope(job)._replace(with_default=False))
+            if summary.total or summary.paused:
+                yield job, summary
+
+    def _summary(self, job: str, scope: RunScope) -> Steps[Summary]:
+        state = self._state
+        total = NOTHING
+        for schedule in remaining_schedules(state, job) if state.owed.by_id else ():
+            owed = state.owed.by_id.get(schedule.schedule)
+            if owed is None or not owed.packed_unmet:
+                yield from self._budget.spend()
+                continue
+            own = missing.summary_of_schedule(state, schedule)
+            if own.newest is None or _is_in_scope(own.newest, scope):
+                total = total.plus(own)
+            yield from self._budget.spend(_VISITS_PER_SUMMARY + owed.entry_count // _ENTRIES_PER_VISIT)
+        of_runs = missing.summary_of_runs(state, job, scope._replace(since=max(scope.since, self._kept_since)))
+        total = total.plus(of_runs).plus(missing.summary_of_removed(state, job))
+        yield from self._budget.spend(VISITS_PER_JOB + _VISITS_PER_SUMMARY + of_runs.total // 3)
+        return total
+
+    def items(self, job: str, after: Position = START, schedule: Schedule | None = None) -> Iterator[Item | None]:
+        """The items after this position, of all or of one `schedule`. None ends a step."""
+        if not self._may_read(job):
+            return
+        state = self._state
+        scope = self._scope(job)
+        if schedule is None and not after[0]:
+            of_runs = scope._replace(since=max(scope.since, self._kept_since))
+            yield from self._spending(missing.items_of_runs(state, job, of_runs, after))
+        ids = state.schedules.by_job.get(job, ()) if schedule is None else (schedule.schedule,)
+        owing = sorted(each for each in ids if each >= after[0] and each in state.owed.by_id)
+        yield from self._budget.spend(len(ids) // _ENTRIES_PER_VISIT)
+        for each in still_in(state.schedules.by_id, owing):
+            found = missing.items_of_schedule(state, each, after[1] + 1 if each.schedule == after[0] else 0)
+            yield from self._spending(item for item in found if _is_in_scope(item, scope))
+            yield from self._budget.spend()
+
+    def find(self, job: str, item_id: str) -> Item | None:
+        scope = self._scope(job)
+        item = missing.find_item(self._state, job, item_id, scope) if self._may_read(job) else None
+        return item if item is not None and _is_in_scope(item, scope) else None
+
+    def _spending(self, items: Iterator[Item]) -> Iterator[Item | None]:
+        for item in items:
+            yield item
+            yield from self._budget.spend(_VISITS_PER_ITEM)
+
+    def _may_read(self, job: str) -> bool:
+        return access.may_use_job(self._state, self._viewer, Right.READ, job)
+
+    def _scope(self, job: str) -> RunScope:
+        """An external caller does not see the runs from a time when the job was private."""
+        viewer = self._viewer
+        version = None if viewer.has_role else self._state.definition_for(job)
+        private_until = None if version is None else self._state.work.of(version.name).private_until
+        since = 0 if private_until is None else private_until + 1
+        return RunScope(since, all_names=viewer.sees_all_jobs or not viewer.has_role)
+
+
+def _is_in_scope(item: Item, scope: RunScope) -> bool:
+    return item.run is None or item.at >= scope.since
+
+
+def count_missing(state: State, budget: StepBudget, kept_since: int) -> Steps[tuple[dict[str, int], int]]:
+    """The items of each definition, and the number of jobs whose fault is that times were skipped."""
+    counts = dict.fromkeys(state.current, 0)
+    skipped = 0
+    for found in MissingWork(state, ADMINISTRATOR, budget, kept_since).summaries():
+        if found is None:
+            yield
+            continue
+        job, summary = found
+        definition = job if job in state.queues else DEFAULT_DEFINITION
+        counts[definition] = counts.get(definition, 0) + summary.total
+        skipped += summary.total > 0 and not summary.has_failure
+    return {name: count for name, count in counts.items() if name in state.queues}, skipped

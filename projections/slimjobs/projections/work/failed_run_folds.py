@@ -1,0 +1,400 @@
+"""Adds and removes a job's failed triggered runs and follow-ups (see `failed_runs`). The folds of runs call this.
+
+    a run fails for good, or a follow-up is dropped          its work gets an entry
+    its retry, or a later run of the same work, succeeds     the entry is removed: the work is done
+    a role cancels its retry, or deletes its run             the entry is given up, as by a dismissal or the retention
+    another run succeeds                                     no change, unless any success counts
+
+`_work_of` is the only place that says when two such runs do the same work.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from hashlib import blake2b
+from itertools import chain, islice
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from slimjobs.eventlog.events import runs
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.roles import NOTIFICATION_OWNER
+from slimjobs.eventlog.events.runs import RunEnqueued, RunId
+from slimjobs.projections.notifications.undone import GivenUp
+from slimjobs.projections.queues.lanes import replaceable_runs
+from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
+from slimjobs.projections.schedules.inputs import effective_input
+from slimjobs.projections.state import Run, State, Version, pack_queued, queued_numbers, unpack_queued
+from slimjobs.projections.work import given_up_folds
+from slimjobs.projections.work.failed_runs import (
+    LIST_LEVEL,
+    MAX_FAILED_RUNS,
+    NO_INPUT,
+    NO_RUN,
+    Failed,
+    FailedRuns,
+    Field,
+)
+from slimjobs.projections.work.given_up import NamedWork
+from slimjobs.projections.work.queries import owing_schedules
+from slimjobs.projections.work.unmet import Cause
+
+MAX_EXAMINED: Final = 10
+"""A failure looks at so many active and queued runs for one with its work. Others are noticed when they start."""
+
+_ANY_TIME: Final = b"a"
+OWN_TIME: Final = b"t"
+"""The first byte of a work's digest says whether the work is that of one scheduled time."""
+
+
+class _Work(NamedTuple):
+    """What a run does. The fields are those of `Failed`."""
+
+    event: RunEnqueued
+    work: bytes
+    input: bytes
+    parent: RunId
+
+
+def _digest(*values: object) -> bytes:
+    return blake2b(encode(values), digest_size=len(NO_INPUT)).digest()
+
+
+def name_digest(job: str) -> bytes:
+    return _digest(job)[:4]
+
+
+def _work_of(state: State, event: RunEnqueued, inherited: bytes) -> _Work:
+    """`inherited` is the work that the run has taken over from its parent, or from the run that it repeats."""
+    definition = state.versions[event.definition].definition
+    overrides, parent = _without_parent(event.overrides)
+    own_input = _digest(event.job, event.path, effective_input(overrides, definition))
+    is_external = event.external is True
+    if definition.group_of and event.scheduled_at is None:  # its work is in its items
+        work = _digest(event.retry_of or event.run)
+        own_input = NO_INPUT
+    elif definition.replace_queued and overrides.concurrency_key is not None:
+        work = _digest(event.job, overrides.concurrency_key, is_external)
+        own_input = NO_INPUT
+    else:
+        work = _digest(own_input, parent, is_external)
+    work = inherited or _ANY_TIME + work
+    if definition.catch_up_seconds is not None and event.scheduled_at is not None and work.startswith(_ANY_TIME):
+        work = OWN_TIME + _digest(work, event.scheduled_at)
+    return _Work(event, work, own_input if work.startswith(_ANY_TIME) else NO_INPUT, parent)
+
+
+def _without_parent(overrides: Overrides) -> tuple[Overrides, RunId]:
+    for variable in overrides.environments or ():
+        if variable.name == PARENT_VARIABLE and (parent := runs.parse_run_id(variable.value or "")) is not None:
+            others = tuple(each for each in overrides.environments or () if each is not variable)
+            return replace(overrides, environments=others), parent
+    return overrides, NO_RUN
+
+
+def _work_of_run(state: State, run: Run) -> _Work:
+    event = state.with_input(run).events[0].event
+    assert isinstance(event, RunEnqueued)
+    return _work_of(state, event, run.work)
+
+
+def _work_of_unfinished(state: State, run: RunId) -> _Work:
+    if run in state.active:
+        return _work_of_run(state, state.active[run])
+    packed = state.queued[run]
+    queued = unpack_queued(packed)
+    return _work_of(state, queued.enqueued(run, queued_numbers(packed).definition), queued.work)
+
+
+def _work_of_follow_up(parent: _Work, *, on_failure: bool) -> bytes:
+    """A job may be a follow-up of both kinds. The success of one does not do the work of the other."""
+    return parent.work[:1] + _digest(parent.work, on_failure)
+
+
+def _done_by(row: FailedRuns, run: _Work) -> list[int]:
+    """The positions of the entries whose work this run does. A run for an earlier scheduled time does no later one."""
+    positions = row.find(Field.WORK, run.work)
+    if run.input != NO_INPUT and run.parent == NO_RUN:
+        positions = sorted({*positions, *row.find(Field.INPUT, run.input)})
+    instant = run.event.scheduled_at
+    return [each for each in positions if instant is None or row.at(each).instant <= instant]
+
+
+def is_unfinished(state: State, run: RunId | None) -> bool:
+    return run is not None and (run in state.active or run in state.queued)
+
+
+# A run for listed work is enqueued or starts ------------------------------------------------------------------------
+
+
+def inherited_work(state: State, event: RunEnqueued) -> bytes:
+    """The `work` of a new run that repeats another, or that names the parent of a listed follow-up."""
+    if state.level < LIST_LEVEL:
+        return b""
+    row = state.failed_runs.get(state.versions[event.definition].name)
+    if row is not None:
+        _, parent = _without_parent(event.overrides)
+        positions = [] if event.retry_of is None else row.find(Field.RUN, event.retry_of)
+        if parent != NO_RUN and event.external is not True:
+            positions += row.find(Field.PARENT, parent)
+        if positions:
+            return row.at(positions[0]).work
+    original = None if event.retry_of is None else state.active_or_finished(event.retry_of)
+    if original is None:
+        return b""
+    is_group = state.versions[original.definition].definition.group_of
+    return _work_of_run(state, original).work if is_group else original.work
+
+
+def note_unfinished(state: State, run: RunId, version: Version) -> None:
+    """Makes a run that is enqueued or admitted the `next_run` of the entries whose work it does."""
+    row = state.failed_runs.get(version.name)
+    if row is None:
+        return
+    work = _work_of_unfinished(state, run)
+    for position in _done_by(row, work) if work.event.group is None else ():
+        entry = row.at(position)
+        if work.event.debounce_until is not None or not is_unfinished(state, entry.next_run):
+            row.put(position, entry._replace(next_run=run))
+
+
+def note_follow_up(state: State, event: runs.FollowUpEvent) -> None:
+    """A follow-up continues the work of its parent, which has just ended."""
+    parent = state.active_or_finished(event.run)
+    if state.level < LIST_LEVEL or parent is None:
+        return
+    of_parent = _work_of_run(state, parent)
+    work = _work_of_follow_up(of_parent, on_failure=bool(parent.reason))
+    if isinstance(event, runs.FollowUpDropped):
+        _note_dropped(state, event, of_parent.event, work)
+        return
+    packed = state.queued[event.follow_up]
+    numbers = queued_numbers(packed)
+    queued = replace(unpack_queued(packed), work=work)
+    state.queued[event.follow_up] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
+    note_unfinished(state, event.follow_up, state.versions[numbers.definition])
+
+
+# Work joins the list ------------------------------------------------------------------------------------------------
+
+
+def note_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
+    """`run` is the last run that was to do the work: the failed run, its next try, or a run that replaced it."""
+    work = _work_of_run(state, run)
+    if any(owed.by_hand == run.run and owed.packed_unmet for _, owed in owing_schedules(state, run.job)):
+        return  # it was to do the work of a schedule, which is still missing
+    entry = _entry(work, failed, failed_at, run.admission)._replace(may_have_run=run.reason == runs.RECOVERED)
+    _join(state, state.versions[run.definition].name, work, entry)
+
+
+def note_failed_time(state: State, run: Run) -> None:
+    """A schedule now owes the work of this run, so an earlier run by hand with its input is no further item."""
+    name = state.versions[run.definition].name
+    row = state.failed_runs.get(name)
+    if row is not None:
+        row.remove(row.find(Field.WORK, _work_of_run(state, run).work))
+        _drop_if_empty(state, name)
+
+
+def _note_dropped(state: State, event: runs.FollowUpDropped, parent: RunEnqueued, inherited: bytes) -> None:
+    run = follow_up_id(state.cluster, event.run, event.target)
+    number = state.current.get(event.target, parent.definition)
+    enqueued = RunEnqueued(run, event.target, number, scheduled_at=parent.scheduled_at, external=parent.external)
+    work = _work_of(state, enqueued, inherited)._replace(parent=event.run)
+    if state.versions[number].definition.parameters:  # only the leader has seen the values that it would have got
+        work = work._replace(input=NO_INPUT)
+    _join(state, event.target, work, _entry(work, run, state.at, state.next_admission)._replace(is_dropped=True))
+
+
+def _entry(work: _Work, run: RunId, at: int, admission: int) -> Failed:
+    event = work.event
+    return Failed(
+        at=at,
+        run=run,
+        next_run=NO_RUN,
+        parent=work.parent,
+        work=work.work,
+        input=work.input,
+        name=name_digest(event.job),
+        since=at,
+        admission=admission,
+        instant=event.scheduled_at or 0,
+        ends_with_any_success=event.external is True or event.owner == NOTIFICATION_OWNER,
+    )
+
+
+def _join(state: State, name: str, work: _Work, new: Failed) -> None:
+    """The new entry replaces that of the same work."""
+    row = state.failed_runs.setdefault(name, FailedRuns())
+    same = row.find(Field.WORK, work.work)
+    for earlier in map(row.at, same):
+        kept = earlier if earlier.instant > new.instant > 0 else new
+        new = kept._replace(since=min(earlier.since, new.since), admission=max(earlier.admission, new.admission))
+    if not same and any(not row.at(each).ends_with_any_success for each in _done_by(row, work)):
+        return  # it was a run by hand for listed work
+    row.remove(same)
+    if work.event.external is True:  # such callers must not be able to push other entries out
+        give_up(state, name, lambda each: each.ends_with_any_success, GivenUp.SUPERSEDED)
+    row = state.failed_runs.setdefault(name, row)
+    row.add(new._replace(next_run=next(_unfinished_with_work(state, name, work, new), NO_RUN)))
+    if sum(each.length for each in state.failed_runs.values()) > MAX_FAILED_RUNS:
+        longest = max(sorted(state.failed_runs), key=lambda each: state.failed_runs[each].length)
+        state.failed_runs[longest].count_oldest()
+
+
+def _unfinished_with_work(state: State, name: str, failed: _Work, entry: Failed) -> Iterator[RunId]:
+    queue = state.queues.get(name)
+    if queue is None:
+        return
+    active = (run for run in queue.holders if run in state.active and state.active[run].admission > entry.admission)
+    replaceable = replaceable_runs(queue, failed.event.job, failed.event.overrides.concurrency_key or "")
+    queued = chain(
+        replaceable, (queue.order.run_at(place) for lane in queue.lanes.values() for place in lane.after(-1))
+    )
+    for run in chain(islice(active, MAX_EXAMINED), islice(queued, MAX_EXAMINED)):
+        other = _work_of_unfinished(state, run)
+        if run != failed.event.run and other.work == entry.work and other.event.group is None:
+            yield run
+
+
+# Work leaves the list -----------------------------------------------------------------------------------------------
+
+
+def note_success(state: State, run: Run) -> None:
+    version = state.versions[run.definition]
+    after_failure = [name for name in version.definition.on_failure if name in state.failed_runs]
+    row = state.failed_runs.get(version.name)
+    if row is None and not after_failure:
+        return
+    work = _work_of_run(state, run)
+    for name in after_failure:
+        follow_ups = state.failed_runs[name]
+        follow_ups.remove(follow_ups.find(Field.WORK, _work_of_follow_up(work, on_failure=True)))
+        _drop_if_empty(state, name)
+    if row is None:
+        return
+    row.remove([each for each in _done_by(row, work) if row.at(each).admission <= run.admission])
+    if run.scheduled_at is None and (run.retry_of is None or run.requeues):
+        row.succeeded_at = state.at
+    present = state.present_definition(version)
+    ends_all = present is not None and present.any_success_counts
+    if ends_all or run.owner == NOTIFICATION_OWNER:
+        _give_up_count(state, version.name, GivenUp.SUPERSEDED)
+
+    def is_superseded(entry: Failed) -> bool:
+        return (ends_all or entry.ends_with_any_success) and entry.admission <= run.admission
+
+    if ends_all or row.has_any_success_entry:
+        give_up(state, version.name, is_superseded, GivenUp.SUPERSEDED)
+    _drop_if_empty(state, version.name)
+
+
+def note_stop(state: State, event: runs.RunStopping | runs.RunFailed | runs.RunDeleted) -> None:
+    """A run is cancelled or deleted. Call it before the run changes in the state."""
+    if state.level < LIST_LEVEL or (isinstance(event, runs.RunFailed) and event.replaced_by is not None):
+        return
+    if not is_unfinished(state, event.run):
+        ended = state.active_or_finished(event.run)
+        if ended is not None and not event.stays_owed:
+            _give_up_at(state, state.versions[ended.definition].name, Field.RUN, event.run)
+        return
+    active = state.active.get(event.run)
+    is_known = active is not None and active.is_cancelled  # the earlier event has said who cancelled it
+    if is_known or not (event.stays_owed or state.failed_runs or state.faults.by_key):
+        return
+    work = _work_of_unfinished(state, event.run)
+    enqueued = work.event
+    name = state.versions[enqueued.definition].name
+    if enqueued.group is None and enqueued.retry_of is not None:
+        is_scheduled = enqueued.scheduled_at is not None and work.parent == NO_RUN
+        if not event.stays_owed and _give_up_at(state, name, Field.WORK, work.work):
+            return
+        if event.stays_owed and enqueued.requeues and not is_scheduled:  # so the failure before this try is final
+            admission = state.next_admission if active is None else active.admission
+            _join(state, name, work, _entry(work, enqueued.retry_of, state.at, admission))
+    given_up_folds.note(state, enqueued.job, 1, [NamedWork(GivenUp.CANCELLED, event.run)], is_missing=False)
+
+
+def _give_up_at(state: State, name: str, field: Field, value: bytes) -> bool:
+    row = state.failed_runs.get(name)
+    positions = [] if row is None else row.find(field, value)
+    _give_up_positions(state, name, positions, GivenUp.CANCELLED)
+    return bool(positions)
+
+
+def give_up(state: State, definition: str, is_selected: Callable[[Failed], bool] | None, reason: GivenUp) -> None:
+    """Gives up the selected entries. With None, it gives up all, also the counted ones."""
+    row = state.failed_runs.get(definition)
+    if row is None:
+        return
+    if is_selected is None:
+        _give_up_count(state, definition, reason)
+        positions = list(range(row.length))
+    else:
+        positions = [position for position, entry in enumerate(row.entries()) if is_selected(entry)]
+    _give_up_positions(state, definition, positions, reason)
+
+
+def expire(state: State, event: runs.FailuresExpired) -> None:
+    for name, row in sorted(state.failed_runs.items()):
+        if row.counted_until < event.before:
+            _give_up_count(state, name, GivenUp.EXPIRED)
+        _give_up_positions(state, name, list(range(row.position_after(event.before, NO_RUN))), GivenUp.EXPIRED)
+
+
+def _give_up_positions(state: State, name: str, positions: list[int], reason: GivenUp) -> None:
+    row = state.failed_runs.get(name)
+    if row is not None:
+        named = (NamedWork(reason, None if each.is_dropped else each.run) for each in map(row.at, positions))
+        given_up_folds.note(state, name, len(positions), named)
+        row.remove(positions)
+        _drop_if_empty(state, name)
+
+
+def _give_up_count(state: State, name: str, reason: GivenUp) -> None:
+    row = state.failed_runs[name]
+    given_up_folds.note(state, name, row.counted, [NamedWork(reason)])
+    row.counted = 0
+
+
+def _drop_if_empty(state: State, name: str) -> None:
+    row = state.failed_runs.get(name)
+    if row is not None and not (row.packed or row.counted):
+        del state.failed_runs[name]
+
+
+def change_all(state: State, change: Callable[[Failed], Failed]) -> None:
+    for row in state.failed_runs.values():
+        changed = sorted(map(change, row.entries()))
+        row.packed.clear()
+        for entry in changed:
+            row.add(entry)
+
+
+def reset_clock(state: State, at: int) -> None:
+    change_all(state, lambda each: each._replace(at=min(each.at, at), since=min(each.since, at)))
+    for row in state.failed_runs.values():
+        row.counted_since = min(row.counted_since, at)
+        row.counted_until = min(row.counted_until, at)
+        row.succeeded_at = min(row.succeeded_at, at)
+
+
+# Below the event level ----------------------------------------------------------------------------------------------
+
+
+def list_of(state: State, definition: str) -> FailedRuns:
+    """Below the event level, a job's last failure is its one entry, and any success ends it."""
+    if state.level >= LIST_LEVEL:
+        return state.failed_runs.get(definition) or FailedRuns()
+    row = FailedRuns()
+    for failure in {each.run: each for each in state.work.of(definition).open_failures()}.values():
+        owing = owing_schedules(state, failure.job) if failure.is_scheduled else ()
+        if is_unfinished(state, failure.requeued_as) or any(owed.has(Cause.FAILED) for _, owed in owing):
+            continue
+        run = state.active_or_finished(failure.run)
+        unknown = _Work(RunEnqueued(failure.run, failure.job, 0), _ANY_TIME + _digest(failure.run), NO_INPUT, NO_RUN)
+        entry = _entry(unknown if run is None else _work_of_run(state, run), failure.run, failure.at, failure.admission)
+        row.add(entry._replace(ends_with_any_success=True))
+    return row

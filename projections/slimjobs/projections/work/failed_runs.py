@@ -1,0 +1,144 @@
+"""The failed runs of a job that no schedule owes: triggered runs and follow-ups. `failed_run_folds` has the rules.
+
+Take a job that is triggered for each customer:
+
+    09:00  the invoice for A fails       A gets an entry
+    09:05  the invoice for B succeeds    the entry stays
+    09:10  a run for A is enqueued       the entry names it as its `next_run`
+    09:11  that run succeeds             the entry is removed
+
+There may be 10,000 entries, so they are packed into bytes, sorted by the time of their failure.
+"""
+
+from __future__ import annotations
+
+import enum
+import struct
+from bisect import bisect_right
+from collections.abc import Iterator
+from itertools import starmap
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+
+LIST_LEVEL: Final = 11
+"""From this event level on, the state lists failed runs, and what was given up. Older records of failures stop."""
+
+MAX_FAILED_RUNS: Final = 10_000
+"""For all jobs together. Beyond this, the oldest entries of the longest list are only counted."""
+
+NO_RUN: Final = RunId(bytes(RUN_ID_BYTES))
+NO_INPUT: Final = bytes(8)
+
+_ENTRY: Final = struct.Struct(">Q10s10s10s9s8s4sQQQ???")
+_SORTED_BY: Final = struct.Struct(">Q10s")
+ENTRY_BYTES: Final = _ENTRY.size
+
+
+class Field(enum.IntEnum):
+    """The fields that can be searched, with their offsets in an entry."""
+
+    RUN = 8
+    PARENT = 28
+    WORK = 38
+    INPUT = 47
+
+
+class Failed(NamedTuple):
+    """One piece of work whose last run has failed for good, or was never enqueued. Times are Unix ms."""
+
+    at: int
+    run: RunId
+    next_run: RunId
+    """The last run that was enqueued for this work since, or `NO_RUN`. It may have ended."""
+    parent: RunId
+    """For a follow-up; otherwise `NO_RUN`."""
+    work: bytes
+    """Equal for the runs that do the same work."""
+    input: bytes
+    """A digest of the input with which a run by hand does this work; `NO_INPUT` if none does."""
+    name: bytes
+    """A digest of the name under which it was triggered, which tells the names of `Default` apart."""
+    since: int
+    """When this work first failed."""
+    admission: int
+    """A run that was admitted before this number is not a later one."""
+    instant: int
+    """The scheduled time that it was for, or 0."""
+    is_dropped: bool = False
+    """It is a follow-up that could not be enqueued. `run` is the id that it would have had."""
+    may_have_run: bool = False
+    """It may have succeeded in a cluster whose later events were lost by a restore or a recovery."""
+    ends_with_any_success: bool = False
+
+
+@added(LIST_LEVEL)
+class FailedRuns(msgspec.Struct, array_like=True, gc=False):
+    """The list of one definition. It exists while it has an entry or a count. Times are Unix ms."""
+
+    packed: bytearray = msgspec.field(default_factory=bytearray)
+    counted: int = 0
+    """How many entries were removed to make room."""
+    counted_since: int = 0
+    counted_until: int = 0
+    succeeded_at: int = 0
+    """When a newly triggered run last succeeded."""
+
+    @property
+    def length(self) -> int:
+        return len(self.packed) // ENTRY_BYTES
+
+    @property
+    def expires_from(self) -> int:
+        """The time of the failure from which the next retention ends."""
+        first = [self.at(0).at] if self.packed else []
+        return min([*first, self.counted_until] if self.counted else first)
+
+    @property
+    def has_any_success_entry(self) -> bool:
+        return 1 in self.packed[ENTRY_BYTES - 1 :: ENTRY_BYTES]
+
+    def at(self, position: int) -> Failed:
+        return Failed(*_ENTRY.unpack_from(self.packed, position * ENTRY_BYTES))
+
+    def entries(self, start: int = 0, stop: int = MAX_FAILED_RUNS + 1) -> Iterator[Failed]:
+        """Of a copy, so the list may change meanwhile."""
+        return starmap(Failed, _ENTRY.iter_unpack(self.packed[start * ENTRY_BYTES : stop * ENTRY_BYTES]))
+
+    def find(self, field: Field, value: bytes) -> list[int]:
+        """The positions of the entries with this value."""
+        positions = []
+        found = self.packed.find(value)
+        while found >= 0:
+            if found % ENTRY_BYTES == field:  # the same bytes may also be in another field
+                positions.append(found // ENTRY_BYTES)
+            found = self.packed.find(value, found + 1)
+        return positions
+
+    def position_after(self, at: int, run: RunId) -> int:
+        """Where the entries begin that are sorted after one with these fields."""
+        starts = range(0, len(self.packed), ENTRY_BYTES)
+        return bisect_right(starts, (at, run), key=lambda start: _SORTED_BY.unpack_from(self.packed, start))
+
+    def add(self, entry: Failed) -> None:
+        start = self.position_after(entry.at, entry.run) * ENTRY_BYTES
+        self.packed[start:start] = _ENTRY.pack(*entry)
+
+    def put(self, position: int, entry: Failed) -> None:
+        """`at` and `run` must stay as they are."""
+        _ENTRY.pack_into(self.packed, position * ENTRY_BYTES, *entry)
+
+    def remove(self, positions: list[int]) -> None:
+        """The positions must be sorted."""
+        for position in reversed(positions):
+            del self.packed[position * ENTRY_BYTES : (position + 1) * ENTRY_BYTES]
+
+    def count_oldest(self) -> None:
+        oldest = self.at(0)
+        self.counted_since = min(self.counted_since, oldest.since) if self.counted else oldest.since
+        self.counted_until = max(self.counted_until, oldest.at)
+        self.counted += 1
+        self.remove([0])

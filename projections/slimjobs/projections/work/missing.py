@@ -1,0 +1,423 @@
+"""Reads a job's missing work. Faults, alerts, the dashboard, the gauge and the commands that repair all ask this.
+
+An *item* is one piece of missing work. It comes from one of two tables:
+
+    a failed triggered run, or a follow-up    one item for each entry of `failed_runs`
+    a schedule with `CatchUpSeconds`          one item for each of its unmet times (`owed`)
+    any other schedule                        one item if a time has failed or was missed. Its latest time does all
+
+Work beyond the bounds of these tables is only *counted*, and so are `removed_times`.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections import deque
+from collections.abc import Iterator
+from functools import reduce
+from heapq import merge
+from typing import Final, NamedTuple
+
+from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
+from slimjobs.eventlog.events.schedules import ScheduleId, SkipReason, schedule_id_text
+from slimjobs.projections.schedules.tables import NEVER, Schedule
+from slimjobs.projections.state import DEFAULT_DEFINITION, State, queued_numbers
+from slimjobs.projections.work import unmet as entries
+from slimjobs.projections.work.catch_up import LISTED_WITHOUT_KEY, window_ms
+from slimjobs.projections.work.failed_run_folds import OWN_TIME, is_unfinished, list_of, name_digest
+from slimjobs.projections.work.failed_runs import NO_RUN, Failed, FailedRuns, Field
+from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.refusals import awaits_make_up
+from slimjobs.projections.work.unmet import END_OF_TIME, MISSED, MISSING, Cause, Unmet
+
+MAX_NAMED: Final = 3
+
+_LISTED_WITH_KEY: Final = MISSING - {Cause.UNLISTED}
+_SKIPPED: Final = MISSED - {Cause.UNKNOWN}
+
+
+class ItemCause(enum.StrEnum):
+    FAILED = "Failed"
+    FOLLOW_UP_DROPPED = "FollowUpDropped"
+    SKIPPED = "Skipped"
+    STOPPED = "Stopped"  # its run was replaced, or ended by an external caller
+    UNKNOWN = "Unknown"  # a restore or a recovery has lost what became of it
+
+
+class ItemState(enum.StrEnum):
+    MISSING = "Missing"
+    UNDER_WAY = "UnderWay"  # a run for it is unfinished, or the leader will make it up
+    PAUSED = "Paused"  # its schedule is paused
+
+
+Position = tuple[bytes, int, bytes]
+"""Sorts a job's items: those of runs first, oldest first, and then those of each schedule by its id."""
+
+START: Final[Position] = b"", 0, b""
+
+_CAUSES: Final = {
+    **dict.fromkeys(_SKIPPED, ItemCause.SKIPPED),
+    Cause.FAILED: ItemCause.FAILED,
+    Cause.STOPPED: ItemCause.STOPPED,
+    Cause.INTERRUPTED: ItemCause.STOPPED,
+    Cause.UNKNOWN: ItemCause.UNKNOWN,
+}
+
+
+class Item(NamedTuple):
+    """Times are Unix ms."""
+
+    job: str
+    cause: ItemCause
+    state: ItemState
+    since: int
+    """When its work first failed, or its first missing time."""
+    at: int
+    """When its last run ended. Without one, its scheduled time."""
+    run: RunId | None
+    """Its last run. For a dropped follow-up, the id that the run would have had."""
+    next_run: RunId | None
+    """The unfinished run that does its work."""
+    instant: int | None
+    """Its scheduled time. A follow-up has that of its parent."""
+    may_have_run: bool
+    parent: RunId | None = None
+    schedule: Schedule | None = None
+    has_own_time: bool = False
+    """Only a run for `instant` does its work."""
+    skip_reason: SkipReason | None = None
+    is_outdated: bool = False
+    """The schedule's input has been edited since `run`, so a retry would repeat the old input."""
+
+    @property
+    def id(self) -> str:
+        if self.schedule is None:
+            return run_id_text(self.run or NO_RUN)
+        schedule = schedule_id_text(self.schedule.schedule)
+        return f"{schedule}-{self.instant}" if self.has_own_time else schedule
+
+    @property
+    def position(self) -> Position:
+        if self.schedule is None:
+            return b"", self.at, self.run or NO_RUN
+        return self.schedule.schedule, (self.instant or 0) if self.has_own_time else END_OF_TIME, b""
+
+
+class Summary(NamedTuple):
+    """The sums over some items. Paused ones are in no field but `paused`. Times are Unix ms."""
+
+    total: int = 0
+    """It includes the counted ones."""
+    under_way: int = 0
+    unknown: int = 0
+    """Those that may have run, and are not under way."""
+    counted: int = 0
+    paused: int = 0
+    of_schedules: int = 0
+    """The part of `total` that scheduled times make up."""
+    schedules: int = 0
+    failing_schedules: int = 0
+    removed: int = 0
+    """The part of `counted` that removed schedules have left."""
+    since: int = END_OF_TIME
+    latest: tuple[Item, ...] = ()
+    """The newest item of each of a few schedules or runs, the newest first."""
+    first_paused: Schedule | None = None
+    has_failure: bool = False
+    """A run has failed, or a follow-up was dropped."""
+    has_newer_success: bool = False
+    """A run that was triggered after a failed one has succeeded, so a retry would run old input after newer."""
+    is_catching_up: bool = True
+    """All of it is skipped times that are under way."""
+    exceeds_window: bool = False
+    """A skipped time is too old for the leader to make it up."""
+    next_chance: int = 0
+    """By when each schedule that is not under way is due again, if that can do its work; otherwise `END_OF_TIME`."""
+    under_way_until: int = 0
+    """The latest scheduled time of the first runs that are doing the schedules' work."""
+
+    @property
+    def newest(self) -> Item | None:
+        return self.latest[0] if self.latest else None
+
+    @property
+    def repairable(self) -> int:
+        """The items that `retry --missing` starts."""
+        return self.total - self.under_way - self.unknown - self.counted
+
+    def plus(self, other: Summary) -> Summary:
+        return Summary(
+            total=self.total + other.total,
+            under_way=self.under_way + other.under_way,
+            unknown=self.unknown + other.unknown,
+            counted=self.counted + other.counted,
+            paused=self.paused + other.paused,
+            of_schedules=self.of_schedules + other.of_schedules,
+            schedules=self.schedules + other.schedules,
+            failing_schedules=self.failing_schedules + other.failing_schedules,
+            removed=self.removed + other.removed,
+            since=min(self.since, other.since),
+            latest=tuple(sorted(self.latest + other.latest, key=_newness, reverse=True)[:MAX_NAMED]),
+            first_paused=self.first_paused or other.first_paused,
+            has_failure=self.has_failure or other.has_failure,
+            has_newer_success=self.has_newer_success or other.has_newer_success,
+            is_catching_up=self.is_catching_up and other.is_catching_up,
+            exceeds_window=self.exceeds_window or other.exceeds_window,
+            next_chance=max(self.next_chance, other.next_chance),
+            under_way_until=max(self.under_way_until, other.under_way_until),
+        )
+
+
+NOTHING: Final = Summary()
+
+
+def _newness(item: Item) -> int:
+    return item.at
+
+
+# Failed runs --------------------------------------------------------------------------------------------------------
+
+
+class RunScope(NamedTuple):
+    """Which failed runs count for a job."""
+
+    since: int = 0
+    with_default: bool = True
+    """For a name without a definition: also its runs in the list of `Default`, whose fault they belong to."""
+    all_names: bool = True
+    """For `Default`: the runs of all its names."""
+
+
+ALL_RUNS: Final = RunScope()
+
+
+def _lists(state: State, job: str, scope: RunScope) -> Iterator[tuple[FailedRuns, bytes | None]]:
+    """The lists that have the job's runs, each with the `name` of those, or None if all are."""
+    yield list_of(state, job), None if scope.all_names or job != DEFAULT_DEFINITION else name_digest(job)
+    if scope.with_default and job not in state.current and job != DEFAULT_DEFINITION:
+        yield list_of(state, DEFAULT_DEFINITION), name_digest(job)
+
+
+def _entries(row: FailedRuns, name: bytes | None, after: tuple[int, RunId]) -> Iterator[Failed]:
+    found = row.entries(row.position_after(*after))
+    return found if name is None else (each for each in found if each.name == name)
+
+
+def items_of_runs(state: State, job: str, scope: RunScope = ALL_RUNS, after: Position = START) -> Iterator[Item]:
+    """Oldest first. A run that fails again moves its item to the end."""
+    start = max((scope.since, NO_RUN), (after[1], RunId(after[2])))
+    found = merge(*(_entries(row, name, start) for row, name in _lists(state, job, scope)))
+    return (_item_of_run(state, job, each) for each in found)
+
+
+def find_item(state: State, job: str, item_id: str, scope: RunScope = ALL_RUNS) -> Item | None:
+    text, _, instant = item_id.partition("-")
+    run = parse_run_id(text)  # the id of a schedule has the same form
+    if run is None or not (instant == "" or (instant.isdecimal() and len(instant) < 16)):
+        return None
+    schedule = state.schedules.by_id.get(ScheduleId(run))
+    if schedule is not None and schedule.job == job:
+        found = next(items_of_schedule(state, schedule, int(instant or 0)), None)
+        return found if found is not None and found.id == item_id else None
+    for row, name in _lists(state, job, scope) if text == item_id else ():
+        for entry in map(row.at, row.find(Field.RUN, run)):
+            if name in (None, entry.name) and entry.at >= scope.since:
+                return _item_of_run(state, job, entry)
+    return None
+
+
+def _item_of_run(state: State, job: str, entry: Failed) -> Item:
+    is_under_way = is_unfinished(state, entry.next_run)
+    return Item(
+        job=job,
+        cause=ItemCause.FOLLOW_UP_DROPPED if entry.is_dropped else ItemCause.FAILED,
+        state=ItemState.UNDER_WAY if is_under_way else ItemState.MISSING,
+        since=entry.since,
+        at=entry.at,
+        run=entry.run,
+        next_run=entry.next_run if is_under_way else None,
+        instant=entry.instant or None,
+        may_have_run=entry.may_have_run,
+        parent=None if entry.parent == NO_RUN else entry.parent,
+        has_own_time=entry.work.startswith(OWN_TIME),
+    )
+
+
+def summary_of_runs(state: State, job: str, scope: RunScope = ALL_RUNS) -> Summary:
+    summaries = (_summary_of_list(state, job, row, name, scope.since) for row, name in _lists(state, job, scope))
+    return reduce(Summary.plus, summaries)
+
+
+def _summary_of_list(state: State, job: str, row: FailedRuns, name: bytes | None, since: int) -> Summary:
+    counted = row.counted if name is None and row.counted_until >= since else 0
+    total = 0
+    under_way = 0
+    unknown = 0
+    first = row.counted_since if counted else END_OF_TIME
+    last = deque[Failed](maxlen=MAX_NAMED)
+    for entry in _entries(row, name, (since, NO_RUN)) if row.packed else ():
+        if entry.next_run != NO_RUN and is_unfinished(state, entry.next_run):
+            under_way += 1
+        else:
+            unknown += entry.may_have_run
+        total += 1
+        first = min(first, entry.since)
+        last.append(entry)
+    if not (total or counted):
+        return NOTHING
+    return Summary(
+        total=total + counted,
+        under_way=under_way,
+        unknown=unknown,
+        counted=counted,
+        since=first,
+        latest=tuple(_item_of_run(state, job, each) for each in reversed(last)),
+        has_failure=True,
+        has_newer_success=row.succeeded_at >= first,
+        is_catching_up=False,
+    )
+
+
+# Scheduled times ----------------------------------------------------------------------------------------------------
+
+
+def items_of_schedule(state: State, schedule: Schedule, since: int = 0) -> Iterator[Item]:
+    """With `CatchUpSeconds`, the items from this time on, oldest first."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    if owed is None:
+        return
+    if window_ms(state, schedule):
+        for unmet in entries.unpack(owed.packed_unmet, since):
+            if unmet.cause in _LISTED_WITH_KEY:
+                yield _item_of_time(schedule, owed, unmet)
+    elif since <= END_OF_TIME and (item := _only_item(state, schedule, owed)) is not None:
+        yield item
+
+
+def _item_of_time(schedule: Schedule, owed: Owed, unmet: Unmet) -> Item:
+    next_run = next(reversed(owed.runs_for(unmet.instant)), None)
+    item = _item(schedule, unmet, unmet.instant, next_run, is_under_way=next_run is not None or owed.waits(unmet))
+    return item._replace(has_own_time=True)
+
+
+def _only_item(state: State, schedule: Schedule, owed: Owed) -> Item | None:
+    first = owed.first(LISTED_WITHOUT_KEY)
+    latest = owed.latest(LISTED_WITHOUT_KEY)
+    if first is None or latest is None:
+        return None
+    next_run = _run_that_does(state, owed, latest.last_time)
+    is_under_way = next_run is not None or awaits_make_up(state, schedule)
+    return _item(schedule, latest, first.first_time, next_run, is_under_way=is_under_way)
+
+
+def _run_that_does(state: State, owed: Owed, instant: int) -> RunId | None:
+    """An unfinished run for this time or a later one, or one that was triggered since with the schedule's input."""
+    pending = owed.pending_from(instant)
+    by_hand = owed.by_hand
+    if pending is not None or by_hand is None:
+        return pending and pending.run
+    if by_hand in state.active:
+        return by_hand if state.active[by_hand].enqueued_at >= instant else None
+    return by_hand if by_hand in state.queued and queued_numbers(state.queued[by_hand]).at >= instant else None
+
+
+def _item(schedule: Schedule, unmet: Unmet, since: int, next_run: RunId | None, *, is_under_way: bool) -> Item:
+    progress = ItemState.UNDER_WAY if is_under_way else ItemState.MISSING
+    return Item(
+        job=schedule.job,
+        cause=_CAUSES[unmet.cause],
+        state=ItemState.PAUSED if schedule.is_paused else progress,
+        since=since,
+        at=unmet.ended_at or unmet.instant,
+        run=unmet.run,
+        next_run=next_run,
+        instant=unmet.last_time,
+        may_have_run=unmet.cause is Cause.UNKNOWN,
+        schedule=schedule,
+        skip_reason=unmet.skip_reason,
+        is_outdated=unmet.is_outdated,
+    )
+
+
+def summary_of_schedule(state: State, schedule: Schedule) -> Summary:
+    """It unpacks only a few of the schedule's times."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    if owed is None or not owed.packed_unmet:
+        return NOTHING
+    window = window_ms(state, schedule)
+    summary = _summary_of_times(state, schedule, owed, window) if window else _summary_of_item(state, schedule, owed)
+    if schedule.is_paused and summary.total:
+        return Summary(paused=summary.total, first_paused=schedule)
+    return summary
+
+
+def _summary_of_item(state: State, schedule: Schedule, owed: Owed) -> Summary:
+    item = _only_item(state, schedule, owed)
+    if item is None:
+        return NOTHING
+    is_under_way = item.state is ItemState.UNDER_WAY
+    has_failure = owed.has(Cause.FAILED)
+    pending = owed.pending_from(item.instant or 0)
+    next_due = END_OF_TIME if schedule.next_due == NEVER else schedule.next_due
+    return Summary(
+        total=1,
+        under_way=is_under_way,
+        unknown=item.may_have_run and not is_under_way,
+        of_schedules=1,
+        schedules=1,
+        failing_schedules=has_failure,
+        since=item.since,
+        latest=(item,),
+        has_failure=has_failure,
+        is_catching_up=is_under_way and not owed.has(Cause.FAILED, Cause.UNKNOWN),
+        next_chance=0 if is_under_way else next_due,
+        under_way_until=0 if pending is None else pending.instant,
+    )
+
+
+def _summary_of_times(state: State, schedule: Schedule, owed: Owed, window: int) -> Summary:
+    first = owed.first(MISSING)
+    if first is None:
+        return NOTHING
+    total = owed.missing_count
+    under_way = owed.count_in_progress()
+    failure = owed.failure
+    latest = failure or owed.latest(_LISTED_WITH_KEY)
+    return Summary(
+        total=total,
+        under_way=under_way,
+        unknown=owed.count_unknown_without_run(),
+        counted=owed.unlisted_total,
+        of_schedules=total,
+        schedules=1,
+        failing_schedules=failure is not None,
+        since=first.first_time,
+        latest=() if latest is None else (_item_of_time(schedule, owed, latest),),
+        has_failure=failure is not None,
+        is_catching_up=under_way == total and not owed.has(Cause.FAILED, Cause.UNKNOWN),
+        exceeds_window=under_way < total and _exceeds_window(state, owed, window),
+        next_chance=0 if under_way == total else END_OF_TIME,
+    )
+
+
+def _exceeds_window(state: State, owed: Owed, window: int) -> bool:
+    first = owed.first(_SKIPPED)
+    if first is None or first.run is not None or owed.runs_for(first.instant) or first.first_time <= owed.restored_at:
+        return False
+    return state.at - first.first_time > window
+
+
+def summary_of_removed(state: State, job: str) -> Summary:
+    times = state.removed_times.get(job)
+    if times is None or not times.total:
+        return NOTHING
+    count = times.total
+    return Summary(
+        total=count,
+        counted=count,
+        of_schedules=count,
+        removed=count,
+        since=times.first,
+        is_catching_up=False,
+        next_chance=END_OF_TIME,
+    )

@@ -89,7 +89,7 @@ groups:
           description: "`Why` of such a run (GET /job/{name}/{id}) names it. Check why its pods are not ready."
 
       - alert: SlimjobsRunsFail
-        # At least five failures, and more than successes: a single failed run concerns only its owner.
+        # At least five failures, and more than successes: single failures are left to the next rule.
         # Where jobs share a label, the successes may be those of other jobs, so five failures in a row also count.
         expr: >-
           sum by (job, definition) (max by (job, definition, outcome)
@@ -110,8 +110,18 @@ groups:
             {{ if match "^[(]" $labels.definition }}slimjobs history --failed{{ else
             }}slimjobs list {{ $labels.definition }}{{ end }} shows the reasons, and slimjobs logs the output.
 
+      - alert: SlimjobsWorkIsMissing
+        # The hour leaves time for a retry, or for the next run of a frequent schedule.
+        expr: max by (job, definition) (slimfaas_jobs_missing_times) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: Work of {{ $labels.definition }} has been missing for an hour
+          description: slimjobs missing lists it. slimjobs retry --missing JOB runs it, and slimjobs dismiss JOB gives it up.
+
       - alert: SlimjobsJobIsOverdue
-        # For jobs that run too rarely for the rule above, or not at all. Only a job with ExpectSuccessSeconds can be overdue.
+        # For jobs that no longer run at all. Only a job with ExpectSuccessSeconds can be overdue.
         expr: max by (job, definition) (slimfaas_jobs_overdue) > 0
         labels:
           severity: warning

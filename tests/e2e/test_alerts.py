@@ -34,6 +34,13 @@ def test_alerts_fire_for_missing_nodes_only(clusters, minute, firing, tmp_path):
     assert_firing(series, minute, firing, tmp_path)
 
 
+@pytest.mark.parametrize(("items", "firing"), [("0 1x70", [("SlimjobsWorkIsMissing", "a")]), ("0x20 1x50", [])])
+def test_missing_work_fires_after_an_hour(items, firing, tmp_path):
+    series = [{"series": 'slimfaas_jobs_missing_times{job="a",instance="0",definition="invoice"}', "values": items}]
+    series += [{"series": f'slimfaas_jobs_{name}{{job="a"}}', "values": "1x70"} for name in ("ready", "leads")]
+    assert_firing(series, 65, firing, tmp_path)
+
+
 @pytest.mark.parametrize(("of_leader", "firing"), [("0 1x20", [("SlimjobsHasFaults", "a")]), ("0x8 1x2", [])])
 def test_alert_fires_for_a_lasting_fault_at_one_node(of_leader, firing, tmp_path):
     series = [

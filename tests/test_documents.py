@@ -74,8 +74,8 @@ its own values, even without a leader. On Kubernetes the pods carry the usual an
 
 - [pod-monitor.yaml](../../deploy/monitoring/pod-monitor.yaml) is for the Prometheus Operator.
 - [alerts.yaml](../../deploy/monitoring/alerts.yaml) has rules for alerts. If you write your own, alert when
-  `slimfaas_jobs_problems` or `slimfaas_jobs_faults` is above 0. Neither counts failed runs, which are in
-  `slimfaas_jobs_outcomes_total`.
+  `slimfaas_jobs_problems`, `slimfaas_jobs_faults` or `slimfaas_jobs_missing_times` is above 0. The last counts the items of
+  [missing work](attention.md#missing-work), including failed runs.
 - [dashboard.json](../../deploy/monitoring/dashboard.json) is a dashboard for Grafana.
 
 An [external caller](../access.md), such as a Prometheus in another namespace, gets the sum of all private jobs under
@@ -331,7 +331,9 @@ def test_failures_page_lists_every_reason(header: tuple[str, ...], reasons: Iter
 
 
 def test_failures_page_matches_reasons_in_source() -> None:
-    source = "".join(path.read_text(encoding="utf-8") for path in (REPOSITORY / "core").rglob("*.py"))
+    # That file words every reason, also one that nothing causes any more.
+    paths = (path for path in (REPOSITORY / "core").rglob("*.py") if path.name != "failure_words.py")
+    source = "".join(path.read_text(encoding="utf-8") for path in paths)
     failures = set(re.findall(r'RunFailed\([^"\n]*"(\w+)"', source))
     assert failures
     assert failures <= REASONS

@@ -78,10 +78,13 @@ def test_commands_print_what_the_page_shows(morning, tmp_path):
 
 
 def test_webhook_gets_the_messages_that_the_page_shows(morning):
-    failed_dump, _, closed_invoice, _, _ = blocks(NOTIFICATIONS, "text")
+    failed_dump, _, closed_invoice, _ = blocks(NOTIFICATIONS, "text")
+    [acme] = {attempt.run_id for attempt in morning.attempts if attempt.job == "invoice" and attempt.exit_code}
+    morning.client.dismiss_run(f"invoice/{acme}")
+    morning.advance(61 * MINUTE)
     messages = messages_by_time(morning)
     assert matches(failed_dump, messages["02:30"]), messages
-    assert matches(f"{closed_invoice}...\n", messages["05:30"]), messages
+    assert matches(f"{closed_invoice}...\n", messages["09:30"]), messages
     assert messages["06:00"].startswith("Fault: sync: "), messages
 
 

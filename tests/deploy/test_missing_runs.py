@@ -48,11 +48,11 @@ def test_commands_print_what_the_page_shows(tmp_path):
         clock = shifted_clock(simulation.now.timestamp() - time.time())
         transcript.check(run_in_shell(transcript.script, tmp_path, {}, **settings, **clock), failing)
 
-    first_status, extra_run, last_status, dry_run = blocks(PAGE, "console")
+    first_status, extra_run, last_status, listing = blocks(PAGE, "console")
     with simulate(tmp_path) as simulation:
         play_outage(simulation)
         type_commands(first_status, failing=["slimjobs status"])
-        type_commands(dry_run)
+        type_commands(listing)
         type_commands(extra_run)
         simulation.advance(timedelta(hours=1))
         type_commands(last_status)

@@ -133,11 +133,12 @@ def test_commands_for_an_outage_serve_only_the_customers_who_are_still_there(sim
     reports.leave(1742)
     simulation.job("report")
     settings = {"SLIMJOBS_URL": simulation.url, "SLIMJOBS_TOKEN": simulation.tokens["application"]}
-    [commands] = (block for block in blocks(PAGE, "sh") if "schedule run" in block)
-    for line in commands.replace("2026-03-02", "2030-01-01").replace("2026-03-03", "2030-01-02").splitlines():
-        done = slimjobs_in_process(*line.split()[1:], **settings)
-        assert done.returncode == 0, done.stderr
-        assert done.stdout.count("(customer-17)") == 2
+    [commands] = (block for block in blocks(PAGE, "sh") if "--missing" in block)
+    listed, retried = (slimjobs_in_process(*line.split()[1:], **settings) for line in commands.splitlines())
+    assert listed.returncode == 0, listed.stderr
+    assert listed.stdout.count("customer-17 ") == 2
+    assert "customer-1742" not in listed.stdout
+    assert retried.returncode == 0, retried.stderr
     simulation.advance(timedelta(hours=1))
     sent = [run for run, attempt in zip(started(simulation), simulation.attempts, strict=True) if not attempt.exit_code]
     assert sent == [("17", "01 01:00"), ("17", "02 01:00")]

@@ -151,6 +151,12 @@ def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) ->
     return make_up.with_owed_instant(ctx.state, command, decide_run(run), kept_since)
 
 
+def _decide_retry_missing(command: commands.RetryMissing, ctx: DecisionContext) -> Decision | Refusal:
+    from slimjobs.core.decide.runs.missing import decide_retry  # most nodes never need it
+
+    return decide_retry(command, ctx)
+
+
 def _decide_restore(command: commands.RestoreBackup, ctx: DecisionContext) -> Decision | Refusal:
     decision = restore.decide_restore(ctx.state, command, ctx.leader.calendar, ctx.wall_ms)
     if command.expected is None and isinstance(decision, Decision):
@@ -307,6 +313,14 @@ _ROWS: Final = (
         decide=_decide_schedule_run,
         validate=validation.validate_schedule_run,
         is_repeatable=True,
+        is_new_work=True,
+    ),
+    CommandSpec(
+        commands.RetryMissing,
+        commands.MissingRetried,
+        decide=_decide_retry_missing,
+        validate=validation.validate_retry_missing,
+        is_repeatable=False,
         is_new_work=True,
     ),
     CommandSpec(

@@ -55,6 +55,14 @@ def validate_trigger(command: commands.Trigger) -> str:
     return _validate_key(command.key)
 
 
+def validate_retry_missing(command: commands.RetryMissing) -> str:
+    new_runs = {each.request.run for each in command.items}
+    items = {each.item for each in command.items}
+    if not (is_job_name(command.job) and len(new_runs) == len(items) == len(command.items) <= commands.MAX_REPETITIONS):
+        return "a retry with an invalid job name, or with duplicate or too many items"
+    return next(filter(None, map(validate_trigger, map(command.trigger_for, command.items))), "")
+
+
 def validate_run_action(command: commands.CancelRun | commands.StartRun) -> str:
     return "" if len(command.run) == RUN_ID_BYTES else "a request with an invalid run id"
 

@@ -26,6 +26,7 @@ SECTIONS: Final = {
         LazyCommand("run", "cli.jobs.run.command:run_job", "Trigger a job."),
         LazyCommand("wait", "cli.jobs.wait:wait", "Wait for runs to end."),
         LazyCommand("status", "cli.jobs.status:status", "Show what needs attention."),
+        LazyCommand("missing", "cli.jobs.missing:missing", "List the work that was not done."),
         LazyCommand("list", "cli.jobs.list:list_command", "List the current runs of a job, or all jobs."),
         LazyCommand("show", "cli.jobs.show:show_run", "Show a run and why it waits, or a job's latest run."),
         LazyCommand("logs", "cli.jobs.logs:show_output", "Print the output of a run, or of a job's latest run."),

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.http.routes.log import archives, backup, events, log_index
+from slimjobs.http.routes.missing import missing
 from slimjobs.http.routes.queues import pools, queues, single_dismissals
 from slimjobs.http.routes.runs import history, job_overview, output, overview, run_actions, runs, status
 from slimjobs.http.routes.schedules import addition, schedule_preview, schedule_search, schedules
@@ -22,6 +23,7 @@ ROUTES: Final = tuple(
         status,
         output,
         attention,
+        missing,
         slimfaas_status,
         run_actions,
         queues,

@@ -13,6 +13,7 @@ from slimjobs.core.decide.commands import (
     Deleted,
     DeleteRun,
     EditSchedule,
+    RetryMissing,
     RunSchedule,
     SetSchedule,
     Transferred,
@@ -204,6 +205,8 @@ class CommandExecutor:
             return True
         if type(command) is Trigger:
             self._retries.add(command, decision.events, position.index)
+        elif type(command) is RetryMissing:
+            self._retries.add_missing(command, position.index)
         elif made_up:
             self._retries.add_make_up(made_up, position.index)
         if stopping is not None:

@@ -20,7 +20,7 @@ from hashlib import blake2b
 from itertools import chain
 from typing import Final
 
-from slimjobs.core.decide.commands import RunSchedule, Trigger
+from slimjobs.core.decide.commands import RetryMissing, RunSchedule, Trigger
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunEnqueued, RunId, split_ids
@@ -48,6 +48,12 @@ class RecentRetries:
     def add_make_up(self, failures: Iterable[RunId], index: int) -> None:
         """Remember that a run for the scheduled time of these failures was accepted at this index."""
         self._remember(failures, index)
+
+    def add_missing(self, command: RetryMissing, index: int) -> None:
+        """Remember the failures of all its items. One that got no run only makes another request select again."""
+        for item in command.items:
+            failed = () if item.failed is None or item.request.retry_of else (item.failed,)
+            self._remember(chain(_repeated_runs(command.trigger_for(item)), failed), index)
 
     def _remember(self, originals: Iterable[bytes], index: int) -> None:
         for run in originals:

@@ -20,6 +20,7 @@ from slimjobs.core.node.history.rendering import (
     StatsJson,
 )
 from slimjobs.core.node.history.work_status import FoundWork
+from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history import views
@@ -124,10 +125,13 @@ class HistoryQueries(HistoryLookups, Protocol):
         """
 
     def complete_dismissal(self, command: DismissRun | DismissSchedule) -> DismissRun | DismissSchedule:
-        """The command with the failed runs that it covers, and the other failures that these have hidden."""
+        """The command with the failed runs that it covers."""
 
     def last_try(self, run: RunId) -> StoredRun | None:
         """The `row` of the last automatic try of a run, which may be the run itself."""
+
+    def definition_of(self, run: RunId) -> Definition | None:
+        """The definition that has accepted a run."""
 
     def listed_ids(self, where: views.RunFilter, limit: int) -> views.HistoryResult[bytearray]:
         """The concatenated ids of the runs that have not expired, oldest first. Raises `HistoryTooLarge`."""

@@ -73,6 +73,8 @@ _action_options: Final = combine_options(
 )
 @click.option("--include-retried", is_flag=True, help="Also repeat failures that have a retry or a make-up.")
 @click.option("--skip-retried", is_flag=True, help="Leave those alone. This is the default.")
+@click.option("--missing", is_flag=True, help="Run the missing work of the job NAME again, or the part that matches.")
+@click.option("--include-unknown", is_flag=True, help="With --missing, also work that may have run before a restore.")
 @_action_options
 def retry(
     *,
@@ -82,6 +84,8 @@ def retry(
     key: str | None,
     include_retried: bool,
     skip_retried: bool,
+    missing: bool,
+    include_unknown: bool,
     dry_run: bool,
     yes: bool,
     url: str,
@@ -102,7 +106,23 @@ def retry(
 
     `retry JOB --day DATE` repeats a day's scheduled runs, also those that succeeded. Of a run and its retries, it
     takes only the newest.
+
+    `retry --missing NAME` runs all that `slimjobs missing NAME` lists. It fills at most half of the queue, waits for
+    room, and is safe to repeat. It leaves paused schedules alone, unless --schedule names one. It exits with 0 only
+    if every item is done, under way or paused.
     """
+    if missing:
+        from slimjobs.deploy.cli.jobs.retry_missing import retry_missing  # other commands start faster without it
+
+        if wait or logs or key is not None or include_retried:
+            raise click.UsageError("--missing does not work with --wait, --logs, --key or --include-retried.")
+        job, where = _job_with_missing_work(run, options)
+        client = connect(url)
+        _check_search(client, where, is_unasked=yes and not dry_run)
+        retry_missing(client, job, where, include_unknown=include_unknown, dry_run=dry_run, yes=yes, as_json=as_json)
+        return
+    if include_unknown:
+        raise click.UsageError("--include-unknown needs --missing.")
     with _suggesting_ids(run=RUN_TO_RETRY):
         target = _target(run, options, dry_run)
     client = connect(url, generate_keys=True)
@@ -120,6 +140,13 @@ def retry(
         with advising_repetition(client), suggesting_ids(run=RUN_TO_RETRY):
             new = client.retry(target, key=key, skip_retried=not include_retried)
         report_new_run(client, new, wait=wait, logs=logs, as_json=as_json)
+
+
+def _job_with_missing_work(argument: str | None, options: RunOptions) -> tuple[str, HistoryFilter]:
+    where = run_filter(options if argument is None else {**options, "job": argument})
+    if where.job is None or "/" in where.job or None not in (argument, options["job"]):
+        raise click.UsageError("--missing needs the name of one job: slimjobs retry --missing NAME")
+    return where.job, where
 
 
 def _retry_runs(
@@ -229,15 +256,7 @@ def _act_on_all(
     client: Client, verb: str, act: Callable[..., int], where: HistoryFilter, dry_run: bool, yes: bool, as_json: bool
 ) -> None:
     """Apply the client's bulk method `act` to the matching runs, and print their number. Asks first if needed."""
-    RemoteHistory(client).check_search(where)
-    if where.text is not None and ASSIGNMENT.match(where.text):
-        risk = (
-            f"--search also selects longer values and names that contain {where.text!r}; "
-            "--param NAME=VALUE selects exactly one value"
-        )
-        if yes and not dry_run:
-            raise click.UsageError(f"{risk}. To take all that match, leave out --yes, and confirm their number.")
-        print_warning(f"warning: {risk}")
+    _check_search(client, where, is_unasked=yes and not dry_run)
     filters = where.for_client()
     try:
         count = act(dry_run=dry_run, **filters) if yes or dry_run else _confirm_and_act(client, verb, act, where)
@@ -252,6 +271,18 @@ def _act_on_all(
     else:
         click.echo(f"{counted(count)} {'would be ' if dry_run else ''}{PAST_TENSE[verb]}")
         _report_skipped(count)
+
+
+def _check_search(client: Client, where: HistoryFilter, *, is_unasked: bool) -> None:
+    RemoteHistory(client).check_search(where)
+    if where.text is not None and ASSIGNMENT.match(where.text):
+        risk = (
+            f"--search also selects longer values and names that contain {where.text!r}; "
+            "--param NAME=VALUE selects exactly one value"
+        )
+        if is_unasked:
+            raise click.UsageError(f"{risk}. To take all that match, leave out --yes, and confirm their number.")
+        print_warning(f"warning: {risk}")
 
 
 def _warn_of_unknown_schedule(client: Client, where: HistoryFilter) -> None:

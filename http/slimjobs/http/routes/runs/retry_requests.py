@@ -38,11 +38,11 @@ async def send_retry(
         return await replay_or_refuse(api, context, key, trigger)
     selected_at = found.index if (skips.retried and sources) or (skips.done_items and groups) else None
     trigger = msgspec.structs.replace(trigger, key=key, selected_at=selected_at, leaves_room=leaves_room)
-    refusal = _refuse_removed_job(api, sources)
+    refusal = refuse_removed_job(api, sources)
     return await (api.command(trigger, context) if refusal is None else _send_refused(api, context, trigger, refusal))
 
 
-def _refuse_removed_job(api: ApiContext, sources: Sequence[views.RetrySource]) -> errors.NotPossible | None:
+def refuse_removed_job(api: ApiContext, sources: Sequence[views.RetrySource]) -> errors.NotPossible | None:
     """A retry under the name of a removed job would start the program of Default, and count as the work."""
     for job in dict.fromkeys(each.job for each in sources if each.was_declared):
         version = api.service.definition_for(job)

@@ -266,9 +266,9 @@ class HistoryReader:
         from slimjobs.core.node.history.queries import dismissal_commands
 
         if isinstance(command, DismissSchedule):
-            return dismissal_commands.for_schedule(self.tables, self._scope, command)
+            return dismissal_commands.for_schedule(self.tables, command)
         row = self._find(command.run)
-        return command if row is None else dismissal_commands.for_run(self.tables, self._scope, command, row)
+        return command if row is None else dismissal_commands.for_run(self.tables, command, row)
 
     @_query
     def run(self, run: RunId) -> views.HistoryResult[rendering.HistoryRunDetailJson | None]:
@@ -357,6 +357,12 @@ class HistoryReader:
         while row is not None and row.failure is not None and row.failure.requeued_as is not None:
             row = self._find(row.failure.requeued_as)
         return row
+
+    @_query
+    def definition_of(self, run: RunId) -> Definition | None:
+        """See `HistoryQueries`."""
+        row = self._find(run)
+        return None if row is None else self._definition(row.definition)
 
     @_query
     def listed_ids(self, where: views.RunFilter, limit: int) -> views.HistoryResult[bytearray]:

@@ -1,0 +1,157 @@
+"""Gives items of missing work a new run each, in one record.
+
+A node has read the items and their input a moment ago. Say two commands have both read the failed invoice for A:
+
+    the first one is decided    the item is still as it was read, so its retry is queued
+    the second one is decided   the item is under way, so the leader stops before it
+
+The second node then reads the list again from that item on. So no work is repeated that is done or under way.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from slimjobs.core.configuration.cron import is_time_zone
+from slimjobs.core.decide import access, errors
+from slimjobs.core.decide.commands import (
+    MAX_REPETITIONS,
+    MissingRetried,
+    Repetition,
+    RetryMissing,
+    RunRequest,
+    RunSchedule,
+    Trigger,
+)
+from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.runs.follow_ups import enqueue_follow_up
+from slimjobs.core.decide.runs.group_items import forbid_items
+from slimjobs.core.decide.runs.trigger import decide_trigger, over_limits
+from slimjobs.core.decide.schedules.management import trigger_of
+from slimjobs.core.decide.schedules.room import is_half_full
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.runs import RunEnqueued, run_id_text
+from slimjobs.eventlog.events.schedules import Author, ScheduleMadeUp
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import Version, caller_bytes
+from slimjobs.projections.work.missing import Item, ItemState, find_item
+
+if TYPE_CHECKING:
+    from slimjobs.core.decide.table import DecisionContext
+
+
+def decide_retry(command: RetryMissing, ctx: DecisionContext) -> Decision | errors.Refusal:
+    """Decide the items in order, until one has changed or finds no room."""
+    state = ctx.state
+    if (forbidden := access.forbid_job(state, command.rights, Right.OPERATE, command.job)) is not None:
+        return forbidden
+    tight = ctx.leader.tight_limits()
+    refusals: list[str] = []
+    events: list[Event] = []
+    runs: list[tuple[RunRequest, Version]] = []
+    size = 0
+    no_room = ""
+    for repetition in command.items:
+        item = find_item(state, command.job, repetition.item)
+        if item is None or not _is_as_read(item, repetition, command, ctx) or len(runs) >= MAX_REPETITIONS:
+            break
+        job = repetition.request.job
+        is_full = is_half_full(state, job, ctx.limits, tight, fills_paused=True, added_runs=len(runs), added_bytes=size)
+        decision = errors.HALF_FULL if is_full and command.leaves_room else _decide_item(item, repetition, command, ctx)
+        if isinstance(decision, errors.QueueFull):
+            no_room = errors.cause_of(decision)
+            break
+        if not isinstance(decision, Decision):
+            refusals.append(decision.detail)
+            continue
+        new = [each for each in decision.events if type(each) is RunEnqueued]
+        runs += ((RunRequest(run.run, run.job, run.overrides, run.path), state.versions[run.definition]) for run in new)
+        size += sum(caller_bytes(each.overrides, each.path) for each in new)
+        refusals.append("")
+        events += decision.events
+    # Each item was checked as if it were alone. If they do not fit together, take fewer.
+    if len(refusals) > 1 and over_limits(
+        state, Trigger((), **command.rights.as_fields()), runs, ctx.limits, ctx.wall_ms
+    ):
+        return decide_retry(replace(command, items=command.items[: len(refusals) // 2]), ctx)
+    return Decision(MissingRetried(tuple(refusals), no_room), tuple(events))
+
+
+def needs_run(command: RetryMissing, item: Item) -> bool:
+    """Whether the command starts a run for this item."""
+    if item.state is ItemState.UNDER_WAY or item.next_run is not None:
+        return False
+    is_held = item.state is ItemState.PAUSED and not command.includes_paused
+    return not is_held and (command.includes_unknown or not item.may_have_run)
+
+
+def _is_as_read(item: Item, repetition: Repetition, command: RetryMissing, ctx: DecisionContext) -> bool:
+    if not needs_run(command, item) or item.run != repetition.failed:
+        return False
+    if repetition.request.retry_of is None:
+        return True
+    # The list does not know of retries of a group's single items.
+    is_overtaken = repetition.request.items and ctx.leader.is_selection_outdated(command.trigger_for(repetition))
+    return not (item.is_outdated or is_overtaken)
+
+
+def _decide_item(
+    item: Item, repetition: Repetition, command: RetryMissing, ctx: DecisionContext
+) -> Decision | errors.Refusal:
+    request = repetition.request
+    if item.run is not None and (item.run in ctx.state.active or item.run in ctx.state.deleted):
+        return errors.NotPossible(f"The run {run_id_text(item.run)} is still stopping. Try again when it has ended.")
+    if request.retry_of is not None:
+        decision = _trigger(command.trigger_for(repetition), ctx)
+        # A role may run a schedule whose input it could not send itself.
+        if item.schedule is None or request.items or not isinstance(decision, errors.Forbidden):
+            return decision
+    if item.schedule is not None and item.instant is not None:
+        return _make_up(item.schedule, item.instant, request, command, ctx, after_failure=item.run is not None)
+    return _follow_up(repetition, command, ctx)
+
+
+def _trigger(trigger: Trigger, ctx: DecisionContext, author: Author | None = None) -> Decision | errors.Refusal:
+    needs_image = ctx.leader.image_required
+    return decide_trigger(ctx.state, trigger, ctx.limits, needs_image, ctx.wall_ms, author=author, replaces=False)
+
+
+def _make_up(
+    schedule: Schedule,
+    instant: int,
+    request: RunRequest,
+    command: RetryMissing,
+    ctx: DecisionContext,
+    *,
+    after_failure: bool,
+) -> Decision | errors.Refusal:
+    run = RunSchedule(schedule.job, schedule.schedule, request.run, instant=instant, **command.rights.as_fields())
+    trigger = trigger_of(ctx.state, run, ctx.wall_ms)
+    if not isinstance(trigger, Trigger):
+        return trigger
+    plan = schedule.plan_of(instant)
+    if not is_time_zone(plan.time_zone):
+        return errors.NotPossible(f"The leader does not know the time zone {plan.time_zone}.")
+    dated = replace(trigger.runs[0], scheduled_date=ctx.leader.calendar(plan).date_of(instant))
+    decision = _trigger(replace(trigger, runs=(dated,)), ctx, schedule.overrides_author)
+    if not isinstance(decision, Decision) or not decision.events:
+        return decision
+    made_up = ScheduleMadeUp(schedule.schedule, instant, request.run, schedule.job, after_failure=after_failure)
+    return replace(decision, events=(*decision.events, made_up))
+
+
+def _follow_up(repetition: Repetition, command: RetryMissing, ctx: DecisionContext) -> Decision | errors.Refusal:
+    """It is checked as at its parent's end. The caller supplies no input."""
+    state, request = ctx.state, repetition.request
+    if request.job not in state.current:
+        return errors.NotPossible(f"'{request.job}' is not defined any more.")
+    if state.run_state(request.run) is not None:
+        return errors.NotPossible(f"The run {run_id_text(request.run)} exists already.")
+    forbidden = forbid_items(command.rights, [(request, state.versions[state.current[request.job]])])
+    decision = forbidden or _trigger(Trigger((replace(request, owner=""),), internal=True), ctx)
+    if not isinstance(decision, Decision):
+        return decision
+    return replace(decision, events=tuple(enqueue_follow_up(state, request, is_external=repetition.is_external)))

@@ -1,0 +1,62 @@
+"""`slimjobs missing`: the work that was not done."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Unpack
+
+import click
+
+from slimjobs.client import Client
+from slimjobs.client.transport import with_query
+from slimjobs.deploy.cli.arguments.confirmation import counted
+from slimjobs.deploy.cli.arguments.filters import TIMES, RunOptions, period_options, run_filter, run_options
+from slimjobs.deploy.cli.arguments.options import client_options
+from slimjobs.deploy.cli.client import Row, connect, print_warning, warn_if_restricted
+from slimjobs.deploy.cli.printing.json_stream import print_array
+from slimjobs.deploy.cli.printing.run_text import input_text
+from slimjobs.deploy.cli.printing.tables import local_time, print_table, truncate
+
+
+@click.command(epilog=TIMES)
+@click.argument("job", required=False, metavar="[NAME]")
+@run_options
+@period_options
+@client_options
+def missing(*, url: str, as_json: bool, **options: Unpack[RunOptions]) -> None:
+    """List the missing work of the job NAME, or of all jobs.
+
+    An item is a run that has failed for good, a dropped follow-up, or a scheduled time without a success. It stays
+    until its work succeeds or you dismiss it. `slimjobs retry --missing NAME` runs the items again.
+
+    --day, --schedule, --param, --since and --until apply to all items. The other filters select only items that have
+    a matching failed run.
+    """
+    where = run_filter({**options, "failed": False})
+    client = connect(url)
+    query = {**where.parameters(), "limit": 1000}
+    first = client.request("GET", with_query("/missing", query)).body
+    items = _items(client, query, first)
+    if as_json:
+        has_items = print_array(items)
+    else:
+        empty = "no listed item matches" if first["Total"] or first["Paused"] else "no work is missing"
+        has_items = print_table(("JOB", "ID", "DAY", "FOR", "STATE", "CAUSE"), map(_cells, items), empty)
+    if first["Counted"]:
+        print_warning(f"the service only counts {counted(first['Counted'], 'more item')}, and cannot list them")
+    if not has_items and where.job is None:
+        warn_if_restricted(client)
+
+
+def _items(client: Client, query: Row, page: Row) -> Iterator[Row]:
+    yield from page["Items"]
+    while page["Next"] is not None:
+        page = client.request("GET", with_query("/missing", {**query, "after": page["Next"]})).body
+        yield from page["Items"]
+
+
+def _cells(item: Row) -> tuple[str, ...]:
+    day = item["ScheduledDate"] or local_time(item["SinceTimestamp"], dated=True).partition(" ")[0]
+    customer = item["Alias"] or input_text({"Args": item["Args"] or (), "Parameters": item["Parameters"] or {}})
+    state = "under way" if item["State"] == "UnderWay" else item["State"].lower()
+    return item["Name"], item["Id"], day, truncate(customer, 80), state, item["Detail"]

@@ -1,0 +1,107 @@
+"""`slimjobs retry --missing`: asks, runs a job's missing work again, and says what is left.
+
+The service chooses each item's run, and never repeats work that is done or under way. So this only waits for room.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+import click
+
+from slimjobs.client import Client, ClientError, MissingRetry
+from slimjobs.client.transport import with_query
+from slimjobs.deploy.cli.arguments.confirmation import confirm, counted, needs_yes
+from slimjobs.deploy.cli.arguments.filters import HistoryFilter
+from slimjobs.deploy.cli.client import print_warning
+from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob
+from slimjobs.deploy.exits import CommandError, ExitCode
+
+MAX_LISTED_REFUSALS: Final = 10
+
+MAX_IDLE_POLLS: Final = 60
+"""How long to wait for room while none of the job's own runs is queued. Other work may fill the queue for days."""
+
+_OLD_AFTER_NEWER: Final = (
+    "a newer run has succeeded, so old input would run after newer, which could roll a deployment back"
+)
+
+
+def retry_missing(
+    client: Client, job: str, where: HistoryFilter, *, include_unknown: bool, dry_run: bool, yes: bool, as_json: bool
+) -> None:
+    """Raises `CommandError` with 1 unless every selected item is done, under way or paused."""
+    send = partial(client.retry_missing, include_unknown=include_unknown, **where.for_client())
+    if dry_run or not yes:
+        result = send(dry_run=True)
+        if result.started and result.has_newer_success:
+            print_warning(f"warning: {_OLD_AFTER_NEWER}")
+        if not dry_run and not sys.stdin.isatty():
+            raise needs_yes(f"{counted(result.started)} would be queued")
+        if not dry_run and result.started:
+            confirm(f"Queue {counted(result.started)}?")
+    if not dry_run and (yes or result.started):
+        result = _queue_all(client, job, send)
+    if as_json:
+        click.echo(json.dumps({key: value for key, value in result.raw.items() if key not in ("Next", "Detail")}))
+    else:
+        click.echo(_summary(result, dry_run))
+    if not result.is_complete:
+        for line in _what_is_left(job, where, result):
+            print_warning(line)
+        raise CommandError(ExitCode.FAILED)
+
+
+def _queue_all(client: Client, job: str, send: partial[MissingRetry]) -> MissingRetry:
+    queue = RemoteJob(client, job, {})
+    idle_polls = 0
+    try:
+        total = send()
+        while total.is_queue_full and idle_polls < MAX_IDLE_POLLS:
+            queue.wait_for_room(total.detail)
+            part = send(after=total.next)
+            idle_polls = 0 if part.started or _has_queued_runs(client, job) else idle_polls + 1
+            total = total.followed_by(part)
+    except (ClientError, CommandError, KeyboardInterrupt):
+        print_warning("stopped, and may have queued some runs; repeat the command for the others")
+        raise
+    return total
+
+
+def _has_queued_runs(client: Client, job: str) -> bool:
+    status = client.request("GET", with_query("/jobs/status", {"job": job, "rows": 0})).body
+    return any(queue["Queued"] for queue in status["Definitions"])
+
+
+def _summary(result: MissingRetry, dry_run: bool) -> str:
+    parts = [f"{counted(result.started)} {'would be ' if dry_run else ''}queued"]
+    if result.under_way:
+        parts.append(f"{result.under_way:,} already under way")
+    if result.paused:
+        parts.append(f"{result.paused:,} left in paused schedules")
+    return ", ".join(parts)
+
+
+def _what_is_left(job: str, where: HistoryFilter, result: MissingRetry) -> Iterator[str]:
+    refused = list(result.refused.items())
+    for item, reason in refused[:MAX_LISTED_REFUSALS]:
+        yield f"{job}/{item} got no run: {reason}"
+    if len(refused) > MAX_LISTED_REFUSALS:
+        yield f"{counted(len(refused) - MAX_LISTED_REFUSALS, 'more item')} got no run; --json lists all"
+    if result.is_queue_full:
+        yield f"there is no room for the other items, so repeat the command later: {result.detail}"
+    if result.unknown:
+        yield (
+            f"left out {counted(result.unknown, 'item')} that may have run before a restore. Check them with "
+            f"`slimjobs missing {job}`, dismiss those that have run, and repeat this with --include-unknown"
+        )
+    if result.counted:
+        target = job if where.schedule is None else f"{job}/{where.schedule}"
+        yield f"the service only counts {counted(result.counted, 'more item')}, and cannot repeat them. Use:"
+        yield f"  for failed runs: slimjobs retry --job {job} --failed --since TIME"
+        yield f"  for scheduled times: slimjobs schedule run {target} --from DAY --to DAY"
+        yield f"  when all work that you need has succeeded: slimjobs dismiss {target}"

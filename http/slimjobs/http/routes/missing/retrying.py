@@ -1,0 +1,200 @@
+"""Serves `POST /missing/retry`: chooses a run for each item of one part, and sends them all to the leader.
+
+    the history has its failed run, with the present input    a retry; of a group, only the failed items
+    any other scheduled time                                  a make-up
+    a dropped follow-up                                       the run that its parent would have started
+
+The leader checks each item again (`decide.runs.missing`). Where it stops, the next request goes on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.configuration.fields.follow_ups import visibility_error
+from slimjobs.core.decide import errors
+from slimjobs.core.decide.commands import MAX_REPETITIONS, MissingRetried, Repetition, RetryMissing, RunRequest
+from slimjobs.core.decide.runs.follow_ups import as_follow_up
+from slimjobs.core.decide.runs.missing import needs_run
+from slimjobs.core.decide.runs.retries import refuse_group_retry, retry_trigger
+from slimjobs.core.machine.attention.missing_parts import Part
+from slimjobs.core.node.history.api import HistoryQueries, HistoryTooLarge
+from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.missing.missing import DRY_RUN, INCLUDE_UNKNOWN, RefusedJson, RetryJson
+from slimjobs.http.routes.missing.selection import ListReader, cursor_text, selection_of
+from slimjobs.http.routes.parameters import RouteArguments, bad_request
+from slimjobs.http.routes.runs.retry_requests import refuse_removed_job
+from slimjobs.projections.history.views import RetrySkips, RetrySource, RunFilter
+from slimjobs.projections.work.missing import Item, ItemCause, ItemState
+
+_FAILED_MEANWHILE: Final = "It has failed since this pass through the list began."
+_NO_INPUT: Final = "The history no longer has its input. Trigger the work yourself, and dismiss this item."
+_IF_UNKNOWN: Final = "Some items may have got their runs. Repeat the request."
+
+
+async def retry_part(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    selection = selection_of(arguments)
+    job = selection.where.job
+    if job is None:
+        raise bad_request("the parameter 'job' is required")
+    if not arguments[DRY_RUN]:
+        selection = selection._replace(max_missing=MAX_REPETITIONS)
+    command = RetryMissing(
+        job=job,
+        items=(),
+        leaves_room=selection.item is None,
+        includes_unknown=arguments[INCLUDE_UNKNOWN],
+        includes_paused=selection.item is not None or selection.where.schedule is not None,
+        **context.rights.as_fields(),
+    )
+    reader = await ListReader.open(api, context, selection, stale=False)
+    part, is_selected = await reader.part()
+    selected = [item for item, is_match in zip(part.items, is_selected, strict=True) if is_match]
+    needed = [item for item in selected if needs_run(command, item) and not _is_newer(item, part)]
+    result = RetryJson()
+    index = reader.index
+    outcomes: dict[str, RunId | str | None] = dict.fromkeys(item.id for item in needed)
+    if needed and not arguments[DRY_RUN]:
+        outcomes, reply = await _send(reader, command, needed)
+        if reply is not None:
+            if not isinstance(reply.value, MissingRetried):
+                return api.failure(reply, context, _IF_UNKNOWN)
+            index = reply.index
+            result.is_queue_full = bool(reply.value.no_room)
+            result.detail = reply.value.no_room
+    undecided = next((item for item in needed if item.id not in outcomes), None)
+    for item in selected if undecided is None else selected[: selected.index(undecided)]:
+        _count(result, command, item, outcomes)
+    if undecided is not None or part.has_more:
+        result.next = cursor_text(part.after(len(part.items) if undecided is None else part.items.index(undecided)))
+    elif selection.item is None:
+        totals = await reader.totals()
+        result.counted = totals.counted
+        result.has_newer_success = totals.has_newer_success
+    return json_response(200, result, index)
+
+
+def _is_newer(item: Item, part: Part) -> bool:
+    """Repeating such an item could go on for ever: it may be the retry that this pass has started."""
+    return item.schedule is None and item.at > part.start.began_at
+
+
+def _count(result: RetryJson, command: RetryMissing, item: Item, outcomes: dict[str, RunId | str | None]) -> None:
+    """An outcome is the new run, a refusal, or None in a dry run."""
+    if needs_run(command, item):
+        outcome = outcomes.get(item.id, _FAILED_MEANWHILE)
+        if isinstance(outcome, str):
+            result.refused.append(RefusedJson(item.id, outcome))
+            return
+        result.started += 1
+        if outcome is not None:
+            result.runs.append(run_id_text(outcome))
+    elif item.state is ItemState.UNDER_WAY or item.next_run is not None:
+        result.under_way += 1
+    elif item.state is ItemState.PAUSED and not command.includes_paused:
+        result.paused += 1
+    else:
+        result.unknown += 1
+
+
+async def _send(
+    reader: ListReader, command: RetryMissing, items: Sequence[Item]
+) -> tuple[dict[str, RunId | str | None], Reply | None]:
+    """The outcomes of the items that were decided, and the leader's reply if it was asked."""
+    api = reader.api
+    new_ids = api.service.new_run_ids(len(items))
+    sources: dict[RunId, RetrySource] = {}
+    chosen: list[Repetition | str] = []
+    if any(item.run for item in items):
+        items, sources = await reader.history(partial(_read_sources, items, api.settings.max_batch_bytes))
+    for item, new_id in zip(items, new_ids, strict=False):
+        source = None if item.run is None or item.is_outdated else sources.get(item.run)
+        if source is not None:
+            chosen.append(await _retry(reader, item, source, new_id))
+        elif item.schedule is not None:
+            chosen.append(Repetition(item.id, item.run, RunRequest(new_id, item.job)))
+        else:
+            chosen.append(await _follow_up(reader, item) if item.cause is ItemCause.FOLLOW_UP_DROPPED else _NO_INPUT)
+        if source is not None and source.is_group:
+            break  # it may have thousands of items
+    outcomes: dict[str, RunId | str | None] = {
+        item.id: refusal for item, refusal in zip(items, chosen, strict=False) if isinstance(refusal, str)
+    }
+    repetitions = tuple(each for each in chosen if isinstance(each, Repetition))
+    if not repetitions:
+        return outcomes, None
+    reply = await api.command(replace(command, items=repetitions, selected_at=reader.index), reader.context)
+    if isinstance(reply.value, MissingRetried):
+        for repetition, refusal in zip(repetitions, reply.value.refusals, strict=False):
+            outcomes[repetition.item] = refusal or repetition.request.run
+    return outcomes, reply
+
+
+def _read_sources(
+    items: Sequence[Item], max_bytes: int, history: HistoryQueries
+) -> tuple[Sequence[Item], dict[RunId, RetrySource]]:
+    """The leading items whose inputs fit into one request, and their runs."""
+    ids = tuple(item.run for item in items if item.run is not None)
+    try:
+        found = (
+            history.retry_sources(RunFilter(ids=ids), RetrySkips(), len(ids), max_bytes).value.sources if ids else []
+        )
+    except HistoryTooLarge:
+        if len(items) == 1:
+            raise
+        return _read_sources(items[: len(items) // 2], max_bytes, history)
+    return items, {source.id: source for source in found}
+
+
+async def _retry(reader: ListReader, item: Item, source: RetrySource, new_id: RunId) -> Repetition | str:
+    api = reader.api
+    refusal = refuse_removed_job(api, [source]) or refuse_group_retry(source)
+    if refusal is not None:
+        return refusal.detail
+    of_group = {}
+    if source.is_group:
+        skips = RetrySkips(retried=True, done_items=True)
+        of_group = await reader.history(lambda it: it.items_to_retry([source.id], skips, api.settings.max_batch_bytes))
+    trigger = retry_trigger([source], of_group, [new_id], reader.context.rights, in_bulk=False)
+    if isinstance(trigger, errors.NotPossible):
+        return trigger.detail
+    return Repetition(item.id, item.run, trigger.runs[0], trigger.first_runs)
+
+
+async def _follow_up(reader: ListReader, item: Item) -> Repetition | str:
+    """The caller need not see the parent: the configuration has asked for this run."""
+    assert item.run is not None
+    assert item.parent is not None
+    service = reader.api.service
+    found = await service.history.read(partial(_parent, item.parent), viewer=ADMINISTRATOR, read_index=reader.index)
+    target = service.definition_for(item.job)
+    if found is None or target is None:
+        return _NO_INPUT
+    source, definition = found
+    parent = RunRequest(
+        source.id,
+        source.job,
+        source.overrides,
+        scheduled_at=item.instant,
+        scheduled_date=source.scheduled_date,
+        declared=source.declared,
+        owner=source.owner,
+    )
+    request = as_follow_up(RunRequest(item.run, item.job), target.definition, parent, definition)
+    refusal = visibility_error(definition, item.job, target.definition)
+    return refusal or Repetition(item.id, item.run, request, is_external=source.external)
+
+
+def _parent(run: RunId, history: HistoryQueries) -> tuple[RetrySource, Definition] | None:
+    sources = history.retry_sources(RunFilter(ids=(run,)), RetrySkips(), 1, 0).value.sources
+    definition = history.definition_of(run)
+    return (sources[0], definition) if sources and definition is not None else None

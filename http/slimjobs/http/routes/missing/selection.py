@@ -1,0 +1,122 @@
+"""Finds the items that a request's filters select. The state decides what it can, and the history the rest."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from typing import Final, NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.machine.attention.missing_parts import Cursor, Part, Selection, read_part, read_totals
+from slimjobs.core.machine.stepping import StepBudget, Steps
+from slimjobs.core.node.history.api import HistoryQueries
+from slimjobs.core.node.history.rendering import HistoryRunJson
+from slimjobs.core.node.memory.reservations import current_reservation
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.http.context import SHORT_OF_MEMORY, ApiContext, BadRequest, RequestContext
+from slimjobs.http.routes.missing.missing import AFTER, ITEM
+from slimjobs.http.routes.parameters import RouteArguments, bad_request
+from slimjobs.http.routes.runs.history import MAX_IDS, run_filter
+from slimjobs.projections.history.views import RunExtras, RunFilter
+from slimjobs.projections.state import State
+from slimjobs.projections.work.missing import Item, ItemCause, Summary
+
+_ID: Final = "((?:[0-9a-f]{20})?)"
+_CURSOR: Final = re.compile(f"([a-z0-9._-]*)~{_ID}~([0-9]{{1,19}})~{_ID}~([0-9]{{1,15}})")
+
+_T = TypeVar("_T")
+
+
+def cursor_text(cursor: Cursor) -> str:
+    schedule, at, run = cursor.position
+    return f"{cursor.job}~{schedule.hex()}~{at}~{run.hex()}~{cursor.began_at}"
+
+
+def selection_of(arguments: RouteArguments) -> Selection:
+    """Raises BadRequest."""
+    where = run_filter(arguments)
+    if arguments[ITEM] is not None and where.job is None:
+        raise bad_request("the parameter 'item' needs 'job'")
+    if not arguments[AFTER]:
+        return Selection(where, arguments[ITEM])
+    found = _CURSOR.fullmatch(arguments[AFTER])
+    if found is None:
+        raise bad_request("the parameter 'after' must be the Next of the previous response, unchanged")
+    job, schedule, at, run, began_at = found.groups()
+    position = bytes.fromhex(schedule), int(at), bytes.fromhex(run)
+    return Selection(where, arguments[ITEM], Cursor(job, position, int(began_at)))
+
+
+class ListReader(NamedTuple):
+    """The reads of one request. All raise BadRequest for a refusal, or `HistoryError`."""
+
+    api: ApiContext
+    context: RequestContext
+    selection: Selection
+    index: int
+    """The reads see at least this much of the log."""
+
+    @classmethod
+    async def open(cls, api: ApiContext, context: RequestContext, selection: Selection, *, stale: bool) -> ListReader:
+        index = api.service.settled if stale else context.read_index or await api.service.read_index()
+        if isinstance(index, Refusal):
+            raise BadRequest(index)
+        if not await current_reservation().reserve_for_read():
+            raise BadRequest(SHORT_OF_MEMORY)
+        return cls(api, context, selection, index)
+
+    async def part(self) -> tuple[Part, list[bool]]:
+        """The part, and for each of its items whether it is selected."""
+        part = await self._state(lambda state: read_part(state, self.context.rights, self.selection, StepBudget()))
+        where = replace(self.selection.where, job=None, schedule=None, from_ms=None, to_ms=None, ids=())
+        if where == RunFilter() or not part.items:
+            return part, [True] * len(part.items)
+        return part, await self.history(partial(_matches, part.items, where))
+
+    async def totals(self) -> Summary:
+        where = self.selection.where
+        return await self._state(lambda state: read_totals(state, self.context.rights, where, StepBudget()))
+
+    async def history(self, query: Callable[[HistoryQueries], _T]) -> _T:
+        return await self.api.service.history.read(query, viewer=self.context.rights, read_index=self.index)
+
+    async def _state(self, read: Callable[[State], Steps[_T | Refusal]]) -> _T:
+        found = await self.api.service.read_in_steps(read, self.index)
+        if isinstance(found, Refusal):
+            raise BadRequest(found)
+        return found
+
+
+def described_by(item: Item) -> RunId | None:
+    """The run of the history that has the item's input and day."""
+    return item.parent if item.cause is ItemCause.FOLLOW_UP_DROPPED else item.run
+
+
+def rows_of(history: HistoryQueries, runs: Iterable[RunId | None], where: RunFilter) -> Iterator[HistoryRunJson]:
+    """Those of these runs that the caller may see and that match, each with its `Failure`."""
+    ids = [run for run in runs if run is not None]
+    for first in range(0, len(ids), MAX_IDS):
+        some = replace(where, ids=tuple(ids[first : first + MAX_IDS]))
+        page = history.extended_runs(RunExtras(tail=0), some, MAX_IDS)
+        yield from page.value
+        while page.next is not None:
+            page = history.extended_runs(RunExtras(tail=0), some, MAX_IDS, page.next)
+            yield from page.value
+
+
+def _matches(items: Sequence[Item], where: RunFilter, history: HistoryQueries) -> list[bool]:
+    of_run = replace(where, day=None, parameters=None)  # the state has checked these two for a schedule's items
+    needs_run = of_run != RunFilter()
+    triggered = (each.run if needs_run else described_by(each) for each in items if each.schedule is None)
+    scheduled = (each.run for each in items if each.schedule is not None and needs_run)
+    found = {row.id for row in rows_of(history, triggered, where)}
+    found.update(row.id for row in rows_of(history, scheduled, of_run))
+
+    def is_match(item: Item) -> bool:
+        run = item.run if needs_run else described_by(item)
+        return (item.schedule is not None and not needs_run) or (run is not None and run_id_text(run) in found)
+
+    return list(map(is_match, items))

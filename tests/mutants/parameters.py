@@ -49,8 +49,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "inherited-parameters-are-trusted",
         "core/decide/runs/follow_ups.py",
-        "if not parent.declared and any(",
-        "if parent.declared and any(",
+        "if parent.declared or not any(",
+        "if not parent.declared or not any(",
         (f"{TESTS}::test_follow_up_inherits_what_it_declares_and_is_untrusted",),
     ),
 )

@@ -450,10 +450,11 @@ class MissingRetry(JsonView):
         """Whether every selected item is done, under way or paused."""
         return not (self.unknown or self.counted or self.refused or self.next)
 
-    def followed_by(self, later: MissingRetry) -> MissingRetry:
-        """The sum of two parts."""
-        summed = ("Started", "UnderWay", "Paused", "Unknown", "Refused")
-        return MissingRetry({**later.raw, **{key: self.raw[key] + later.raw[key] for key in summed}})
+
+def joined_retries(earlier: MissingRetry, later: MissingRetry) -> MissingRetry:
+    """The sum of two parts."""
+    summed = ("Started", "UnderWay", "Paused", "Unknown", "Refused")
+    return MissingRetry({**later.raw, **{key: earlier.raw[key] + later.raw[key] for key in summed}})
 
 
 class QueueState(JsonView):

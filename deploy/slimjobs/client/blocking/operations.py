@@ -37,6 +37,7 @@ from ..results import (
     RetryCount,
     RunRef,
     WorkStatus,
+    joined_retries,
 )
 from ..values import Seconds, Text
 from . import runtime
@@ -399,7 +400,7 @@ class Operations(ClientBase):
             path = transport.with_query("/missing/retry", {**query, "after": after})
             response = self.transport.request("POST", path, is_write=not dry_run, is_idempotent=True)
             part = MissingRetry({key: value for key, value in response.body.items() if key != "Runs"})
-            total = part if total is None else total.followed_by(part)
+            total = part if total is None else joined_retries(total, part)
             after = total.next
         return total
 
@@ -428,6 +429,12 @@ class Operations(ClientBase):
         """
         body = arguments.dismissal_body(reason)
         response = self.request("POST", f"/runs/{self._checked_id(run)}/dismiss", body)
+        return Dismissal(dropped_times=response.body["DroppedTimes"])
+
+    def dismiss_item(self, job: str, item: str, *, reason: str | None = None) -> Dismissal:
+        """Give up one item of a job's `missing` work, by its id."""
+        body = {"Job": values.to_text("job", job), "Id": values.to_text("item", item)}
+        response = self.request("POST", "/missing/dismiss", body | (arguments.dismissal_body(reason) or {}))
         return Dismissal(dropped_times=response.body["DroppedTimes"])
 
     def events(

@@ -14,6 +14,7 @@ from typing import Final
 import click
 
 from slimjobs.client import Client, ClientError, MissingRetry
+from slimjobs.client.results import joined_retries
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments.confirmation import confirm, counted, needs_yes
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
@@ -65,7 +66,7 @@ def _queue_all(client: Client, job: str, send: partial[MissingRetry]) -> Missing
             queue.wait_for_room(total.detail)
             part = send(after=total.next)
             idle_polls = 0 if part.started or _has_queued_runs(client, job) else idle_polls + 1
-            total = total.followed_by(part)
+            total = joined_retries(total, part)
     except (ClientError, CommandError, KeyboardInterrupt):
         print_warning("stopped, and may have queued some runs; repeat the command for the others")
         raise

@@ -6,7 +6,7 @@ from contextlib import ExitStack, suppress
 
 import click
 
-from slimjobs.client import Client, ClientError, JobRun
+from slimjobs.client import Client, ClientError, JobRun, MissingItem
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, json_option
 from slimjobs.deploy.cli.client import Row, print_warning
 from slimjobs.deploy.cli.printing.run_text import status_text
@@ -46,7 +46,8 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
         _print(source, found, recorded, as_json, progress)
         source.warn_if_unfinished(found.raw)
         if not as_json and status_text(found.raw) == "Failed":
-            for line in (*_output(source, found), *(_next_steps(found, recorded) if directory is None else ())):
+            steps = _next_steps(source, found, recorded) if directory is None else []
+            for line in (*_output(source, found), *steps):
                 print_line(line)
 
 
@@ -79,7 +80,7 @@ def _output(source: HistorySource, run: JobRun) -> list[str]:
         return [f"  output: not available. {error}"]
 
 
-def _next_steps(run: JobRun, recorded: Row) -> list[str]:
+def _next_steps(source: HistorySource, run: JobRun, recorded: Row) -> list[str]:
     """The commands for a failed run. If another run has taken over its work, a retry could do that work twice."""
     if succeeded := recorded.get("SucceededRetry"):
         return [f"to see its retry: slimjobs show {run.job}/{succeeded['Id']}"]
@@ -89,11 +90,26 @@ def _next_steps(run: JobRun, recorded: Row) -> list[str]:
         return [f"to see its next try: slimjobs show {run.job}/{run.requeued_as}"]
     if retries := recorded.get("Retries"):
         return [f"to see its retry: slimjobs show {run.job}/{retries[-1]}"]
-    lead = "it may have finished before the restore; if not" if run.reason == "ClusterRecovered" else "to run it again"
+    item = _missing_item(source, run)
+    if item is not None and item.next_run_id is not None:
+        return [f"to see the run that has its work: slimjobs show {item.next_run_id}"]
+    lead = "to run it again"
+    if run.reason == "ClusterRecovered":
+        lead = "it may have finished before the restore; if not"
+    elif item is not None and item.may_have_run:
+        lead = "its work may have been done before the restore; if not"
     again = f"{lead}: slimjobs retry {run.ref}"
     if recorded.get("Dismissal"):
         return [again]
     return [again, f"if you do not need the work: slimjobs dismiss {run.ref}"]
+
+
+def _missing_item(source: HistorySource, run: JobRun) -> MissingItem | None:
+    """The item whose last failed run this is."""
+    with suppress(ClientError):  # the caller may have no role, or the service be older
+        if isinstance(source, RemoteHistory):
+            return next(iter(source.client.missing(job=run.job, ids=[run.id])), None)
+    return None
 
 
 def _progress(service: Client, run: JobRun) -> str:

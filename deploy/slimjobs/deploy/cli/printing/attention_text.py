@@ -1,13 +1,13 @@
 """Puts the size of a trouble into words for `slimjobs status`.
 
-If an outage has skipped 8,000 schedules of a job, `GET /attention` lists 100 of them, and counts the others. `fold`
+If 8,000 schedules of a job are paused, `GET /attention` lists 100 of them, and counts the others. `fold`
 leaves one line with the 8,000.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from slimjobs.client import AttentionItem
@@ -29,14 +29,14 @@ class Folded(NamedTuple):
     total: int = 1
 
 
-def fold(entries: Sequence[AttentionItem], except_kinds: Collection[str]) -> Iterator[Folded]:
-    """Of more than `MAX_UNFOLDED` similar entries, only the first remains, unless they are of `except_kinds`."""
+def fold(entries: Sequence[AttentionItem]) -> Iterator[Folded]:
+    """Of more than `MAX_UNFOLDED` similar entries, only the first remains."""
     entries = list(_with_few_stalled_schedules(entries))
     totals: dict[tuple[str | None, str, str], int] = {}
     counted = Counter[tuple[str, str]]()  # the unlisted entries that the totals include
     for (job, kind, severity), similar in _by_job_and_kind(entries).items():
         total = similar[0].similar_count or len(similar)
-        if total > MAX_UNFOLDED and kind not in except_kinds:
+        if total > MAX_UNFOLDED:
             totals[job, kind, severity] = total
             counted[kind, severity] += total - len(similar)
     shown = set()
@@ -89,29 +89,10 @@ def with_size(folded: Folded, text: str) -> str:
     return text if alias is None else f"{alias}: {text}"
 
 
-def failing_text(entry: AttentionItem) -> str | None:
-    """None unless several schedules of the entry's job are failing."""
-    if entry.failing_schedules < 2:
-        return None
-    text = f"{entry.failing_schedules:,} schedules are failing"
-    return text if entry.newest_failing is None else f"{text}, the newest is {entry.newest_failing}"
-
-
-def make_up_text(command: str) -> str:
-    return f"to make up for all its schedules: {command}"
-
-
 def size_notes(faults: Sequence[AttentionItem]) -> list[str]:
-    """The counts and commands for faults that are listed one by one."""
-    notes: list[str] = []
-    for fault in faults:
-        if failing := failing_text(fault):
-            notes.append(f"{fault.job}: {failing}")
-        if fault.job is not None and fault.similar_count > MAX_UNFOLDED:
-            notes.append(f"{fault.job}: {_many(fault, fault.similar_count)}")
-        if fault.make_up_command is not None:
-            notes.append(f"{fault.job}: {make_up_text(fault.make_up_command)}")
-    return list(dict.fromkeys(notes))
+    """The counts of faults that are listed one by one."""
+    many = (each for each in faults if each.job is not None and each.similar_count > MAX_UNFOLDED)
+    return list(dict.fromkeys(f"{each.job}: {_many(each, each.similar_count)}" for each in many))
 
 
 def _many(entry: AttentionItem, total: int) -> str:

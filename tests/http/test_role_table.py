@@ -22,13 +22,13 @@ ALLOWED = {
         showKeptOutput compareRun showWorkStatus listWorkStatuses showOverview""",
     "read operate": """showSlimFaasStatus listSchedules showSchedule listFires searchSchedules
         showStats listChanges listSkips listRecentOutcomes
-        showLoadsAt readEvents showMetrics listPools""",
+        showLoadsAt readEvents showMetrics listPools listMissing""",
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
         cancelRun deliverHook""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
         addSchedule setSchedule editSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun
-        deleteOutput
-        dismissJob dismissSchedule dismissRun""",
+        deleteOutput retryMissing
+        dismissJob dismissSchedule dismissRun dismissItem""",
     "backup": "readRecords readSnapshot reportArchive backUpCluster",
     "": """forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool
         listSchedulesOfOwner""",
@@ -39,7 +39,7 @@ ROLES_OF = {name: {*roles.split(), "admin"} for roles, names in ALLOWED.items() 
 
 
 def jobs_of(route):
-    if JOB in route.parameters or RUN in route.parameters or route.name == "triggerRuns":
+    if JOB in route.parameters or RUN in route.parameters or route.name in ("triggerRuns", "retryMissing"):
         return INSIDE, *OUTSIDE
     return (None, INSIDE, *OUTSIDE) if has_job_filter(route) else (None,)
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import struct
 import zlib
+from collections import deque
 from collections.abc import Iterator
 from typing import Final
 
@@ -24,7 +25,7 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import CANCELLED, PodChosen, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
-from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.events.schedules import FailureUnlisted, ScheduleId
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.definitions.removed_jobs import RemovedJob
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
@@ -621,6 +622,7 @@ class State:
     - `failed_runs`: by definition (see `work.failed_runs`); `given_up`: by a fault's key (see `work.given_up`)
     - `removed_times`: the missing times of declared schedules that are gone, by job (see `work.removed_times`)
     - `dismissed_runs`: the make-ups that were queued when their times were dismissed. The leader cancels them
+    - `unlisted`: what the leader has yet to record about failed runs that have left their lists, oldest first
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
     - `offers`: admission's cache of the next run of each queue. No fold may depend on it
     - `last_quiet`: the start and end of a recent long period without records. No fold may depend on it
@@ -694,6 +696,7 @@ class State:
         self.skipped_times: dict[ScheduleId, bytes] = {}
         self.removed_times: dict[str, RemovedTimes] = {}
         self.dismissed_runs: dict[RunId, None] = {}
+        self.unlisted = deque[FailureUnlisted]()
         self.outages: list[Outage] = []
         self.counters = Counters()
         self.last_quiet = 0, 0

@@ -23,6 +23,7 @@ from slimjobs.core.decide.commands import (
     EndRuns,
     IdempotencyKey,
     ItemRequest,
+    MissingRetried,
     PausePool,
     PauseSchedule,
     PlanPatch,
@@ -30,10 +31,12 @@ from slimjobs.core.decide.commands import (
     Removed,
     RemoveMember,
     RemoveSchedule,
+    Repetition,
     ResetClock,
     RestoreBackup,
     Restored,
     RestrictQueue,
+    RetryMissing,
     RunRequest,
     RunsAccepted,
     RunSchedule,
@@ -380,6 +383,8 @@ REQUESTS = {
     ),
     "DismissRun/note": DismissRun("fib", RUN, True, note="OPS-142", last_failure=OpenFailure("b" * 16, AT)),
     "DismissJob/notices": DismissJob("fib", internal=True, only_notices=True),
+    "DismissRun/listed": DismissRun("fib", RUN, True, only_if_listed=True),
+    "DismissSchedule/instant": DismissSchedule("fib", SCHEDULE, True, instant=AT),
     "DismissJob/note": DismissJob("fib", internal=True, note="OPS-142"),
 }
 
@@ -403,6 +408,13 @@ RESULTS = {
     "DelayEnded": DelayEnded(),
     "Dismissed": Dismissed(),
     "Dismissed/dropped": Dismissed(dropped_times=3),
+    "Dismissed/missing": Dismissed(
+        (
+            AttentionEntry(
+                "RunFailed", AttentionSeverity.FAULT, "", "", missing=2, under_way=1, dismiss_command="command"
+            ),
+        )
+    ),
     "Dismissed/intended": Dismissed(ATTENTION[:1]),
     "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),
@@ -621,6 +633,7 @@ VIEWS = {
     "SchedulePage": SchedulePage(
         (FoundSchedule(SCHEDULE_ROW, AT, is_external=True),), 51, AT, ("fib",), (OwingJob("fib", 2, "slimjobs"),)
     ),
+    "MissingRetried": MissingRetried(("", "refused"), "the queue is full"),
     "Status/started-by": Status((), (), started_by=(("OnFailure", ("load",)),)),
     "ScheduleList/unknown": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, unknown_until=AT),)),
     "ScheduleList/catch-up": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, catch_up_of="a", unlisted_times=2),)),
@@ -761,6 +774,10 @@ REQUESTS |= {
     "EditSchedule": EditSchedule(
         SCHEDULE, "fib", PlanPatch(PLAN, (("Schedule",), ("Parameters", "A"))), True, False, True, None, "alice"
     ),
+    "RetryMissing": RetryMissing(
+        "fib", (Repetition("item", RUN, RunRequest(RUN, "fib"), RUN, True),), False, GRANT, False, True, True, 17
+    ),
+    "RetryMissing/make-up": RetryMissing("fib", (Repetition("item", None, RunRequest(RUN, "fib")),), True),
     "EditSchedule/grant": EditSchedule(SCHEDULE, "fib", PlanPatch(DAILY, ()), internal=False, grant=GRANT),
     "EditSchedule/reads_as": EditSchedule(SCHEDULE, "fib", PlanPatch(DAILY, ()), internal=True, reads_as=GRANT),
     "SetSchedule/grant": SetSchedule(SCHEDULE, "fib", DAILY, internal=False, grant=GRANT),

@@ -600,6 +600,15 @@ SMALL_LOGS = {
         ),
         [ScheduleRemoved(schedule(1), "bill"), ScheduleDismissed(schedule(2), "bill")],
     ],
+    "failed-runs": [
+        *FOUNDING,
+        [LevelRaised(11), FaultsChanged(("ops",))],
+        [RunEnqueued(run(n), "fib", 2, Overrides((text,))) for n, text in enumerate("aab")],
+        *([RunAdmitted(run(n)), RunFailed(run(n), "Error")] for n in range(3)),
+        [RunDeleted(run(2))],
+        [RunEnqueued(run(n), "fib", 2, Overrides(("a",)), retry_of=run(1)) for n in (3, 4, 5)],
+        [RunAdmitted(run(3)), RunAdmitted(run(4)), RunFailed(run(4), "Error")],
+    ],
     "external-runs": [
         *FOUNDING,
         [LevelRaised(11)],

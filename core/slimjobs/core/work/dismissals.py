@@ -3,7 +3,7 @@
 Say the customers A and B both lack Monday's invoice, and somebody dismisses A's schedule. The command for B's fault
 covers the whole job, but must not bill A.
 
-    the dismissal of a run        covers its time
+    the dismissal of one item     covers its time
     the dismissal of a schedule   covers the schedule's times until then
     the dismissal of the job      covers all times until then, but only with `CatchUpSeconds`
 """

@@ -17,6 +17,7 @@ SURROUNDINGS: Final = "surroundings"  # a dependency changed, or calls to the or
 NOTIFICATIONS: Final = "notifications"  # the state of a notification or webhook changed
 GROUP: Final = "group"  # the leader ended a group, or items of a cancelled or deleted one
 DISMISSAL: Final = "dismissal"  # the leader cancelled queued make-ups whose times were dismissed
+MISSING_WORK: Final = "missing work"  # failed runs left their job's list
 LEADER: Final = "leader"  # a new leader admitted or expired runs according to its own limits
 MEMBERSHIP: Final = "membership"  # a member or the event level changed
 CHECKPOINT: Final = "checkpoint"  # a checkpoint was due, or the members agreed on its hash

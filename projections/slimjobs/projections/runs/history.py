@@ -10,6 +10,7 @@ import msgspec
 from slimjobs.eventlog.events import causes, runs
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.schedules import FailureUnlisted
 from slimjobs.projections.history import rows
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules
 from slimjobs.projections.history.merging import inherit_caller
@@ -219,5 +220,6 @@ RULES: Final[Rules] = {
     runs.ResultKept: _keep_result,
     runs.RunsExpired: _expire,
     runs.FailuresExpired: None,
+    FailureUnlisted: add_to_run,
     runs.KeyUsed: None,
 }

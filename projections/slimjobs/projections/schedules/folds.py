@@ -23,7 +23,7 @@ from slimjobs.projections.schedules.tables import (
 from slimjobs.projections.state import ClockState, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import FireOutcome
-from slimjobs.projections.work import catch_up, intended, outage_folds, skipped_times
+from slimjobs.projections.work import catch_up, outage_folds, skipped_times
 from slimjobs.projections.work import schedule_folds as work
 from slimjobs.projections.work.owed import Claim, Owed, Pending
 
@@ -186,7 +186,6 @@ TOPIC: Final = Topic(
         schedules.ScheduleFired: _fired,
         schedules.ScheduleSkipped: _skipped,
         schedules.ScheduleMadeUp: _made_up,
-        schedules.NoticesDismissed: intended.mark,
         schedules.BackupExpected: _expected,
         schedules.BackupRestored: _restored,
     },

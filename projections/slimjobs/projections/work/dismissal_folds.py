@@ -2,7 +2,7 @@
 
 Take a job whose runs for the customers A and B have failed, in this order:
 
-    an operator dismisses B's run    B's time is no longer owed, and A's failure is the job's last outcome
+    an operator dismisses B's run    B's time is no longer owed, and the job's fault is about A
     then A's schedule                the job is no longer failing, and its fault is closed as dismissed
 """
 
@@ -20,7 +20,9 @@ from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import catch_up, failed_run_folds
 from slimjobs.projections.work.failed_run_folds import is_unfinished
+from slimjobs.projections.work.failed_runs import LIST_LEVEL, Field
 from slimjobs.projections.work.outcomes import JobOutcomes
+from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.queries import has_failed_schedule, owing_schedules
 from slimjobs.projections.work.removed_times import RemovedTimes
 from slimjobs.projections.work.run_folds import give_up_time
@@ -43,6 +45,9 @@ def definitions_of(state: State, job: str) -> list[str]:
 
 def is_known_to_default(state: State, job: str) -> bool:
     """Whether `Default` has run this name lately, or remembers that it is failing."""
+    listed = state.failed_runs.get(DEFAULT_DEFINITION)
+    if listed is not None and listed.find(Field.NAME, failed_run_folds.name_digest(job)):
+        return True
     if job in state.health.of(DEFAULT_DEFINITION).failing:
         return True
     return any(each.job == job for each in state.work.of(DEFAULT_DEFINITION).outcomes)
@@ -79,11 +84,10 @@ def _has_not_started(state: State, run: RunId) -> bool:
     return run in state.queued if group is None else group.queued == group.total
 
 
-def queued_make_ups_of_run(state: State, event: RunDismissed) -> Iterator[RunId]:
-    """The runs that the dismissal of one run cancels."""
-    for schedule, unmet in _dismissed_times(state, event):
-        of_time = state.owed.by_id[schedule.schedule].runs_for(unmet.instant)
-        yield from filter(of_time.__contains__, queued_make_ups(state, schedule))
+def queued_make_ups_of_time(state: State, schedule: Schedule, instant: int) -> list[RunId]:
+    """The runs that the dismissal of one unmet time cancels."""
+    of_time = state.owed.by_id.get(schedule.schedule, Owed()).runs_for(instant)
+    return [run for run in queued_make_ups(state, schedule) if run in of_time]
 
 
 def queued_make_ups_of_removed(state: State, job: str) -> Iterator[RunId]:
@@ -99,18 +103,30 @@ def drop_owed_times(state: State, schedule: Schedule) -> None:
 
 
 def apply_to_schedule(state: State, event: ScheduleDismissed) -> None:
-    drop_owed_times(state, state.schedules.by_id[event.schedule])
-    state.skipped_times.pop(event.schedule, None)  # the make-up command leaves these out, so no message counts them
-    _drop_failures(state, event, _parsed(event.run_ids), lambda schedule, _: schedule == event.schedule)
+    def has_time(schedule: ScheduleId | None, instant: int | None) -> bool:
+        return schedule == event.schedule and event.instant in (None, instant)
+
+    if event.instant is None:
+        drop_owed_times(state, state.schedules.by_id[event.schedule])
+        state.skipped_times.pop(event.schedule, None)  # the make-up command leaves these out, so no message counts them
+    else:
+        _drop_time(state, state.schedules.by_id[event.schedule], event.instant)
+    _drop_failures(state, event, _parsed(event.run_ids), has_time)
+
+
+def _drop_time(state: State, schedule: Schedule, instant: int) -> None:
+    state.dismissed_runs.update(dict.fromkeys(queued_make_ups_of_time(state, schedule, instant)))
+    if instant == schedule.missed_at and state.level >= LIST_LEVEL:  # or the leader might still make it up
+        state.schedules.settle_skip(schedule)
+    give_up_time(state, schedule, instant, GivenUp.DISMISSED)
 
 
 def apply_to_run(state: State, event: RunDismissed) -> None:
     runs = _parsed((event.run_id, *event.run_ids))
-    state.dismissed_runs.update(dict.fromkeys(queued_make_ups_of_run(state, event)))
     times = {(event.schedule, event.instant)} if event.schedule else set()
-    for schedule, unmet in _dismissed_times(state, event):
+    for schedule, unmet in dismissed_times(state, event):
         times.add((schedule.schedule, unmet.instant))  # an edit may have changed both since the run
-        give_up_time(state, schedule, unmet.instant, GivenUp.DISMISSED)
+        _drop_time(state, schedule, unmet.instant)
         other = event.neighbour
         if other is not None and other.instant is not None:
             # Its input is unknown, so the remedy is a new run instead of a retry.
@@ -119,9 +135,9 @@ def apply_to_run(state: State, event: RunDismissed) -> None:
     _drop_failures(state, event, runs, lambda schedule, instant: (schedule, instant) in times)
 
 
-def _dismissed_times(state: State, event: RunDismissed) -> list[tuple[Schedule, Unmet]]:
+def dismissed_times(state: State, event: RunDismissed) -> list[tuple[Schedule, Unmet]]:
     runs = _parsed((event.run_id, *event.run_ids))
-    times = unmet_times_of(state, event.job, runs)
+    times = _unmet_times_of(state, event.job, runs)
     if times or state.level < EVERY_TIME_LEVEL:
         return times
     # A skipped time gets its last run only at the final failure, so look for the next try. An edit may have changed
@@ -134,7 +150,7 @@ def _dismissed_times(state: State, event: RunDismissed) -> list[tuple[Schedule, 
     return [] if unmet is None or unmet.run is not None else [(state.schedules.by_id[schedule], unmet)]
 
 
-def unmet_times_of(state: State, job: str, runs: Collection[RunId]) -> list[tuple[Schedule, Unmet]]:
+def _unmet_times_of(state: State, job: str, runs: Collection[RunId]) -> list[tuple[Schedule, Unmet]]:
     """The unmet times whose last run is one of these."""
     found = ((schedule, owed.unmet_of(run)) for schedule, owed in owing_schedules(state, job) for run in runs)
     return [(schedule, unmet) for schedule, unmet in found if unmet is not None]

@@ -22,6 +22,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.roles import NOTIFICATION_OWNER
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
+from slimjobs.eventlog.events.schedules import FailureUnlisted, WorkOutcome
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.queues.lanes import replaceable_runs
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
@@ -184,7 +185,8 @@ def note_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
     """`run` is the last run that was to do the work: the failed run, its next try, or a run that replaced it."""
     work = _work_of_run(state, run)
     if any(owed.by_hand == run.run and owed.packed_unmet for _, owed in owing_schedules(state, run.job)):
-        return  # it was to do the work of a schedule, which is still missing
+        note_unlisted(state, failed, WorkOutcome.MERGED)  # it was to do the work of a schedule, which is still missing
+        return
     entry = _entry(work, failed, failed_at, run.admission)._replace(may_have_run=run.reason == runs.RECOVERED)
     _join(state, state.versions[run.definition].name, work, entry)
 
@@ -194,7 +196,7 @@ def note_failed_time(state: State, run: Run) -> None:
     name = state.versions[run.definition].name
     row = state.failed_runs.get(name)
     if row is not None:
-        row.remove(row.find(Field.WORK, _work_of_run(state, run).work))
+        _remove(state, row, row.find(Field.WORK, _work_of_run(state, run).work), WorkOutcome.MERGED)
         _drop_if_empty(state, name)
 
 
@@ -218,6 +220,7 @@ def _entry(work: _Work, run: RunId, at: int, admission: int) -> Failed:
         work=work.work,
         input=work.input,
         name=name_digest(event.job),
+        first=run,
         since=at,
         admission=admission,
         instant=event.scheduled_at or 0,
@@ -230,10 +233,15 @@ def _join(state: State, name: str, work: _Work, new: Failed) -> None:
     row = state.failed_runs.setdefault(name, FailedRuns())
     same = row.find(Field.WORK, work.work)
     for earlier in map(row.at, same):
-        kept = earlier if earlier.instant > new.instant > 0 else new
-        new = kept._replace(since=min(earlier.since, new.since), admission=max(earlier.admission, new.admission))
-    if not same and any(not row.at(each).ends_with_any_success for each in _done_by(row, work)):
-        return  # it was a run by hand for listed work
+        merged, kept = (new, earlier) if earlier.instant > new.instant > 0 else (earlier, new)
+        first = new.run if earlier.is_dropped and earlier.first == earlier.run else earlier.first  # it must have a run
+        note_unlisted(state, merged.run, WorkOutcome.MERGED, first_id=runs.run_id_text(first))
+        admission = max(earlier.admission, new.admission)
+        new = kept._replace(first=first, since=min(earlier.since, new.since), admission=admission)
+    for listed in () if same else map(row.at, _done_by(row, work)):
+        if not listed.ends_with_any_success:  # it was a run by hand for listed work
+            note_unlisted(state, new.run, WorkOutcome.MERGED, first_id=runs.run_id_text(listed.first))
+            return
     row.remove(same)
     if work.event.external is True:  # such callers must not be able to push other entries out
         give_up(state, name, lambda each: each.ends_with_any_success, GivenUp.SUPERSEDED)
@@ -271,11 +279,13 @@ def note_success(state: State, run: Run) -> None:
     work = _work_of_run(state, run)
     for name in after_failure:
         follow_ups = state.failed_runs[name]
-        follow_ups.remove(follow_ups.find(Field.WORK, _work_of_follow_up(work, on_failure=True)))
+        positions = follow_ups.find(Field.WORK, _work_of_follow_up(work, on_failure=True))
+        _remove(state, follow_ups, positions, WorkOutcome.DONE, run.run)
         _drop_if_empty(state, name)
     if row is None:
         return
-    row.remove([each for each in _done_by(row, work) if row.at(each).admission <= run.admission])
+    done = [each for each in _done_by(row, work) if row.at(each).admission <= run.admission]
+    _remove(state, row, done, WorkOutcome.DONE, run.run)
     if run.scheduled_at is None and (run.retry_of is None or run.requeues):
         row.succeeded_at = state.at
     present = state.present_definition(version)
@@ -349,8 +359,24 @@ def _give_up_positions(state: State, name: str, positions: list[int], reason: Gi
     if row is not None:
         named = (NamedWork(reason, None if each.is_dropped else each.run) for each in map(row.at, positions))
         given_up_folds.note(state, name, len(positions), named)
-        row.remove(positions)
+        if reason is GivenUp.DISMISSED:  # the history has the dismissal
+            row.remove(positions)
+        else:
+            _remove(state, row, positions, WorkOutcome.GIVEN_UP)
         _drop_if_empty(state, name)
+
+
+def _remove(state: State, row: FailedRuns, positions: list[int], outcome: WorkOutcome, by: RunId | None = None) -> None:
+    for entry in map(row.at, positions):
+        for run in dict.fromkeys((entry.run, entry.first)):
+            note_unlisted(state, run, outcome, by_id="" if by is None else runs.run_id_text(by))
+    row.remove(positions)
+
+
+def note_unlisted(state: State, run: RunId, outcome: WorkOutcome, *, first_id: str = "", by_id: str = "") -> None:
+    """Has the leader tell the history, which then needs no rules of its own for the same work."""
+    if state.level >= LIST_LEVEL:
+        state.unlisted.append(FailureUnlisted(run, outcome, first_id, by_id))
 
 
 def _give_up_count(state: State, name: str, reason: GivenUp) -> None:

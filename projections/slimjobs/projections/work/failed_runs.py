@@ -33,7 +33,7 @@ MAX_FAILED_RUNS: Final = 10_000
 NO_RUN: Final = RunId(bytes(RUN_ID_BYTES))
 NO_INPUT: Final = bytes(8)
 
-_ENTRY: Final = struct.Struct(">Q10s10s10s9s8s4sQQQ???")
+_ENTRY: Final = struct.Struct(">Q10s10s10s9s8s4s10sQQQ???")
 _SORTED_BY: Final = struct.Struct(">Q10s")
 ENTRY_BYTES: Final = _ENTRY.size
 
@@ -45,6 +45,7 @@ class Field(enum.IntEnum):
     PARENT = 28
     WORK = 38
     INPUT = 47
+    NAME = 55
 
 
 class Failed(NamedTuple):
@@ -62,6 +63,8 @@ class Failed(NamedTuple):
     """A digest of the input with which a run by hand does this work; `NO_INPUT` if none does."""
     name: bytes
     """A digest of the name under which it was triggered, which tells the names of `Default` apart."""
+    first: RunId
+    """The first run that failed at this work."""
     since: int
     """When this work first failed."""
     admission: int

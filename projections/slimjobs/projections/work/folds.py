@@ -17,7 +17,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import JobDismissed, RunDismissed, ScheduleDismissed, ScheduleId
+from slimjobs.eventlog.events.schedules import (
+    FailureUnlisted,
+    JobDismissed,
+    NoticesDismissed,
+    RunDismissed,
+    ScheduleDismissed,
+    ScheduleId,
+)
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
@@ -101,6 +108,11 @@ def _dismiss_failures(state: State, definition: str, dismissed: str) -> None:
     state.health.put(definition, replace(health, failing=still_failing))
 
 
+def _note_recorded(state: State, _: FailureUnlisted) -> None:
+    if state.unlisted:  # the replay of an archive begins without the lists
+        state.unlisted.popleft()
+
+
 def _reset_clock(state: State, at: int) -> None:
     intended.reset_clock(state, at)
     last_outcomes.reset_clock(state, at)
@@ -144,6 +156,8 @@ def _restore_failed_runs(state: State, saved: tuple[str, FailedRuns]) -> None:
 TOPIC: Final = Topic(
     folds={
         JobDismissed: _apply_dismissal,
+        NoticesDismissed: intended.mark,
+        FailureUnlisted: _note_recorded,
         ScheduleDismissed: dismissal_folds.apply_to_schedule,
         RunDismissed: dismissal_folds.apply_to_run,
     },
@@ -158,6 +172,7 @@ TOPIC: Final = Topic(
         ),
         SnapshotTable(71, tuple[str, FailedRuns], _save_failed_runs, _restore_failed_runs, one_per_block),
         mapping_table(72, tuple[str, GivenUpWork], lambda state: state.given_up),
+        SnapshotTable(73, FailureUnlisted, lambda state: state.unlisted, lambda state, row: state.unlisted.append(row)),
         mapping_table(124, tuple[str, JobOutcomes], lambda state: state.work),
         SnapshotTable(
             125,

@@ -23,7 +23,7 @@ from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.faults import FailedRun
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.events.schedules import ScheduleId, WorkOutcome
 from slimjobs.projections.definitions.removal_folds import is_left_behind
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_matcher, is_by_hand, is_written_alike
@@ -300,6 +300,9 @@ def _drop_owed_time(state: State, run: RunId) -> None:
 
 def give_up_time(state: State, schedule: Schedule, instant: int, reason: GivenUp) -> None:
     """Drops one unmet time, since nobody wants its work."""
+    unmet = state.owed.by_id.get(schedule.schedule, Owed()).unmet_at(instant)
+    if unmet is not None and unmet.run is not None and reason is not GivenUp.DISMISSED:
+        failed_run_folds.note_unlisted(state, unmet.run, WorkOutcome.GIVEN_UP)
     with catch_up.giving_up(state, schedule, reason):
         state.owed.drop_time(schedule.schedule, instant)
 

@@ -211,7 +211,7 @@ def test_show_and_bulk_retry_know_a_make_up_and_a_late_dismissal(monkeypatch, ca
         assert service.client.retry_runs(status="Failed", include_retried=True, dry_run=True) == 1
         shown = command(f"show {failed}").out
     assert f"  the run {made_up} made up for it at " in shown
-    assert "  a later success ended its fault; after that, the job was dismissed at " in shown
+    assert "  its work was not listed as missing when the job was dismissed at " in shown
     assert "slimjobs retry" not in shown
 
 
@@ -229,7 +229,7 @@ def test_repair_by_hand_is_named_by_the_service_and_by_its_archive(tmp_path, mon
             assert DOUBT not in warnings
         command = in_process(service.url, monkeypatch, capfd)
         assert repair.id not in command("history --failed --csv --all-columns").out
-        assert f"  the run {repair.id}, started by hand, settled its time at " in command(f"show {row['Id']}").out
+        assert f"  the run {repair.id}, started by hand, did its work at " in command(f"show {row['Id']}").out
 
 
 def test_recovery_after_a_failure_is_named(tmp_path):

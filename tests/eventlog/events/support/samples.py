@@ -380,7 +380,22 @@ EVENTS: tuple[Event, ...] = (
     runs.RunSucceeded(RUN, only_own_time=True),
     cluster.DefinitionDeclared(16, "fib", Source.CONFIGURATION, Definition(any_success_counts=True)),
     schedules.NoticesDismissed("fib", ("SchedulePaused",), "OPS-142"),
+    faults.FaultsChanged(("ops",), (faults.ReportedFault("key", "RunFailed", "fib", "", seen_at=AT),)),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        began=faults.FaultList(
+            1, (faults.Fault("key", "RunFailed", "fib", "", dismiss_command="command", further_schedules=(SCHEDULE,)),)
+        ),
+        ended=faults.FaultList(),
+        ongoing=faults.FaultList(),
+    ),
+    runs.FailuresExpired(AT),
+    schedules.FailureUnlisted(RUN, schedules.WorkOutcome.MERGED, first_id="b" * 16),
+    schedules.FailureUnlisted(RUN, schedules.WorkOutcome.DONE, by_id="c" * 16),
+    schedules.FailureUnlisted(RUN, schedules.WorkOutcome.GIVEN_UP),
     schedules.ScheduleDismissed(SCHEDULE, "fib"),
+    schedules.ScheduleDismissed(SCHEDULE, "fib", instant=AT),
     schedules.ScheduleDismissed(SCHEDULE, "fib", ("a" * 16,), schedules.OpenFailure("b" * 16, AT), "OPS-142"),
     schedules.RunDismissed("a" * 16, "fib"),
     schedules.RunDismissed(

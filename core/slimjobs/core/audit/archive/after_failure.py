@@ -3,12 +3,12 @@
 Say Monday's dump has failed, and the job was dismissed a month later. The store gets:
 
     at once           all dismissals, recoveries, definitions and changes of schedules, which name no run
-    for the failure   its retries, its group, and the other runs for its scheduled time, which the index knows
+    for the failure   its retries, its group, the other runs for its time, and those that its `FailureUnlisted` names
     step by step      the job's successes after Monday, until one has ended the fault or the dismissal is reached
     step by step      the job's successes by hand, until Monday's time is settled, for at most a week
 
-If the dismissal came within a day, the store also gets what else may have resolved the failure: the items of a group,
-and newer triggers under `ReplaceQueued`.
+If the failure is older than the list and was dismissed within a day, the store also gets what else may have resolved
+it: the items of a group, and newer triggers under `ReplaceQueued`.
 
 The store only grows. So the failures of a list share this work, and a chain of tries is added once.
 """
@@ -32,14 +32,14 @@ from slimjobs.core.node.history.queries.after_failure import (
     AfterFailure,
     after_failures,
     is_run_dismissal,
-    owes_its_time,
     unresolved_at_dismissal,
     with_first_dismissals,
 )
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.listed import listed_periods, runs_named_by
 from slimjobs.core.node.history.queries.make_ups import scheduled_times
 from slimjobs.core.node.history.queries.open_faults import DismissedFailure
-from slimjobs.core.node.history.queries.owed_times import REPAIR_WITHIN_MS, has_fired
+from slimjobs.core.node.history.queries.owed_times import REPAIR_WITHIN_MS, has_fired, owes_its_time
 from slimjobs.core.node.history.queries.schedule_edits import Forms
 from slimjobs.core.node.history.queries.schedule_inputs import ScheduleInputs
 from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_writing, remove_store
@@ -52,7 +52,7 @@ from slimjobs.projections.history.views import HistoryStart
 
 _CHANGE_TYPES: Final = frozenset(
     {"JobDismissed", "ClusterFounded", "ClockReset", "DefinitionDeclared", "ScheduleAdded", "ScheduleRemoved"}
-    | {"ScheduleDismissed", "RunDismissed"}
+    | {"ScheduleDismissed", "RunDismissed", "LevelRaised"}
 )
 _FIRST_SEARCH_PARTS: Final = 4
 _SEARCH_GROWTH: Final = 4
@@ -98,6 +98,9 @@ class FailureStore:
         self._add(failures)
         rows = self._tables.runs(_ids(failures))
         self._add(self._runs_for_times_of(rows))
+        named = set(runs_named_by(self._tables, rows))
+        self._add(named)
+        self._add(set(runs_named_by(self._tables, self._tables.runs(_ids(named)))))
         followed = self._query(rows, start)
         self._search_until_dismissals(rows, followed, start)
         self._search_until_settled(rows, followed, start)
@@ -111,7 +114,10 @@ class FailureStore:
         with self._reading():
             failures = with_first_dismissals(self._tables, ALL_ROWS, dismissed)
         failures = [each for each in failures if not is_run_dismissal(each.dismissal)]
-        candidates = self._unresolved(failures)
+        listed = listed_periods(self._tables, dismissed)
+        # The rows of a listed failure say when it ended, unless it has a scheduled time.
+        failures = [each for each in failures if each.row.seq not in listed or each.row.instant >= 0]
+        candidates = self._unresolved([each for each in failures if each.row.seq not in listed])
         self._add(set(self._items_of([row for row, _ in candidates if row.is_group])))
         self._add_newer_triggers(candidates)
         followed |= self._query([row for row, _ in candidates], start)

@@ -87,10 +87,10 @@ class MadeUpByJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class SettledByJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The run by hand whose success has settled a failure's scheduled time, although it was not for that time.
+    """The run by hand whose success has done a failure's work, although it was neither its retry nor for its time.
 
-    It is a trigger with the schedule's input, or a retry or make-up of a later time. It has succeeded within seven days
-    of the failure.
+    It has the same input or `ReplaceQueued` key. For a scheduled failure, it may also be a retry or make-up of a later
+    time, and it has succeeded within seven days.
     """
 
     id: str
@@ -214,9 +214,8 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     With `ResultMasked`, `***` in it stands for a secret. `ResultWithheld`: it has a result, which this external caller
     may not read. `Warnings` name what makes its outcome doubtful.
     A failed run has `SucceededRetry`, `MadeUpBy`, `SettledBy` and `Dismissal`, each null if none was found. If one may
-    have been missed, `NotChecked` says why. `DismissedWhileOpen` is true if the dismissal was of this run, or the
-    failure was still a fault. It is also true if the failure was unresolved, and either under 24 hours old or dismissed
-    with its schedule. It is null without a dismissal, or if the answer is unknown.
+    have been missed, `NotChecked` says why. `DismissedWhileOpen` is true if the dismissal was of this run, or if the
+    failure was then in its job's list of missing work. It is null without a dismissal, or if the answer is unknown.
     """
 
     path: str

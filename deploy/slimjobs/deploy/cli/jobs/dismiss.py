@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+from typing import Final
 
 import click
 
@@ -14,6 +16,8 @@ from slimjobs.deploy.cli.printing.tables import print_line, with_local_times
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 
+_ITEM_ID: Final = re.compile(rf"{options.RUN_ID.pattern}(-[1-9][0-9]*)?")
+
 
 @click.command()
 @click.argument("target", metavar="JOB[/ID]")
@@ -23,11 +27,10 @@ from slimjobs.deploy.streams import print_stderr, printable
 def dismiss(target: str, notices: bool, reason: str | None, url: str, as_json: bool) -> None:
     """Dismiss a job's failures, missing times and day-old notices.
 
-    This gives up the work: `slimjobs status` stops listing the failures of JOB so far, and the missing times of its
-    schedules. Later ones are listed again.
+    This gives up all the work that `slimjobs missing JOB` lists. Later failures are listed again.
 
-    JOB/SCHEDULE, with an id or alias, dismisses only that schedule. JOB/RUN dismisses only that failure and its
-    scheduled time. With `CatchUpSeconds`, the dismissed times are no longer made up: their queued runs are cancelled.
+    JOB/ID gives up one item of that list, or the item of a failed run. JOB/SCHEDULE, with an id or alias, gives up the
+    items of that schedule. With `CatchUpSeconds`, the queued runs of the dismissed times are cancelled.
 
     With JOB alone, alerts also stop sending its notices that are a day old: a run that may be a permanent worker, a
     paused schedule, and a pause or limit with an end. Each is printed. That lasts until the worker's job succeeds, or
@@ -54,6 +57,8 @@ def dismiss(target: str, notices: bool, reason: str | None, url: str, as_json: b
         click.echo(json.dumps(row))
     elif notices:
         print_line(f"the notices of {job} are dismissed" if dismissal else f"{job} has no day-old notice to dismiss")
+    elif kind == "Item":
+        print_line(f"the missing work {job}/{name} is dismissed")
     elif kind == "Run":
         print_line(f"the failure of {job}/{name} is dismissed")
     else:
@@ -75,13 +80,18 @@ def _dismiss_job(client: Client, job: str, reason: str | None) -> Dismissal:
 
 
 def _dismiss_one(client: Client, job: str, name: str, reason: str | None) -> tuple[str, Dismissal]:
-    """Returns whether the name was that of a `Schedule` or a `Run`. Their ids have the same form."""
+    """Returns whether the name was that of a `Schedule`, a `Run` or another `Item`. Their ids have the same form."""
     try:
         return "Schedule", client.dismiss_schedule(job, name, reason=reason)
     except NotFound:
-        if not options.RUN_ID.fullmatch(name):
+        if not _ITEM_ID.fullmatch(name):
             raise
     try:
-        return "Run", client.dismiss_run(f"{job}/{name}", reason=reason)
+        if options.RUN_ID.fullmatch(name):
+            return "Run", client.dismiss_run(f"{job}/{name}", reason=reason)
+    except NotFound:
+        pass  # the list may still have it
+    try:
+        return "Item", client.dismiss_item(job, name, reason=reason)
     except NotFound as missing:
         raise CommandError(ExitCode.FAILED, printable(f"'{job}' has no schedule or run {name}: {missing}")) from None

@@ -1,28 +1,31 @@
-"""The routes that dismiss one schedule or one run. The history completes the command, and the leader decides it."""
+"""The routes that dismiss one schedule, run or item. The history completes the command, and the leader decides it."""
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 
+from slimjobs.core.configuration.readers import Field, matching_string
 from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import Dismissed, DismissRun, DismissSchedule
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.aliases import parse_schedule
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import parse_run_id
-from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes import examples
-from slimjobs.http.routes.bodies import BadBody
+from slimjobs.http.routes.bodies import BadBody, Body
 from slimjobs.http.routes.declaration import WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import JOB, RUN, RouteArguments
 from slimjobs.http.routes.queues.queues import DISMISSAL_BODY, NOTICES, REASON
 from slimjobs.http.routes.runs.history import invalid_id, no_such_run
 from slimjobs.http.routes.schedules.references import SCHEDULE, invalid_reference, schedule_refusal
+from slimjobs.http.routes.triggers.trigger_bodies import NAME
+from slimjobs.projections.history.rows import NO_RUN
 from slimjobs.projections.history.views import HistoryStatus
 
 _UNKNOWN: Final = "It may or may not have been dismissed. Look at /changes."
@@ -31,7 +34,7 @@ _COMMON: Final = "Other failures stay. With `CatchUpSeconds`, queued runs of the
 
 @schema_name("SingleDismissal")
 class SingleDismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The job, and the id of its schedule or run. `DroppedTimes` is as for the dismissal of a job."""
+    """The job, and the id of its schedule, run or item. `DroppedTimes` is as for the dismissal of a job."""
 
     name: str
     id: str
@@ -39,6 +42,23 @@ class SingleDismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 _DISMISSED: Final = json_spec(200, "It no longer needs attention.", SingleDismissalJson("fibonacci", examples.ID, 0))
+
+_ITEM_ID: Final = "^[a-z2-7]{16}(-[1-9][0-9]{0,14})?$"
+ITEM_JOB: Final = msgspec.structs.replace(NAME, key="Job")
+ITEM: Final = Field(
+    "Id",
+    matching_string(_ITEM_ID, "the Id of an item in GET /missing"),
+    required=True,
+    type=Annotated[str, msgspec.Meta(pattern=_ITEM_ID)],
+)
+ITEM_BODY: Final = Body(
+    "ItemDismissalRequest",
+    "An item as `GET /missing` lists it, and a reason for other operators.",
+    ITEM_JOB,
+    ITEM,
+    REASON,
+    example={"Job": "fibonacci", "Id": examples.ID},
+)
 
 group: Final = RouteGroup(
     "queues", right=Right.OPERATE, external_error="Only internal callers may dismiss a job's faults."
@@ -91,6 +111,34 @@ async def dismiss_run(api: ApiContext, context: RequestContext, arguments: Route
         return api.refusal(Reply(Index(found.index), refusal), context)
     reply = await _send(api, context, DismissRun(row.job, run, note=note, **context.rights.as_fields()))
     return _response(api, context, reply, row.job, arguments[RUN])
+
+
+@group.add(
+    "POST /missing/dismiss",
+    "dismissItem",
+    "Give up one item of a job's missing work",
+    _DISMISSED,
+    refusals=(*WRITE, errors.UnknownRun, errors.UnknownSchedule, errors.NotPossible, 503),
+    body=ITEM_BODY,
+    description=_COMMON,
+)
+async def dismiss_item(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    body = ITEM_BODY.read(arguments.request.body)
+    job = body[ITEM_JOB] or ""
+    item = body[ITEM] or ""
+    text, _, instant = item.partition("-")
+    run = parse_run_id(text) or NO_RUN  # the id of a schedule has the same form
+    note = body[REASON] or ""
+    rights = context.rights.as_fields()
+    of_schedule = DismissSchedule(job, ScheduleId(run), note=note, instant=int(instant) if instant else None, **rights)
+    reply = await _send(api, context, of_schedule)
+    if isinstance(reply.value, errors.UnknownSchedule) and not instant:
+        row = (await api.read_history(context, lambda history: history.row(run))).value
+        if row is not None and row.status is HistoryStatus.FAILED and job in (row.job, row.queue):
+            reply = await _send(api, context, DismissRun(row.job, run, note=note, **rights))
+        else:
+            reply = await _send(api, context, DismissRun(job, run, note=note, only_if_listed=True, **rights))
+    return _response(api, context, reply, job, item)
 
 
 def _read_note(arguments: RouteArguments) -> str:

@@ -59,8 +59,8 @@ def _read_items(location: JsonLocation) -> tuple[ItemRequest, ...] | None:
 
 
 _OVERRIDES: Final = override_fields(OVERRIDE_FIELDS)
-_NAME: Final = Field("Name", _read_job_name, required=True, type=Annotated[str, msgspec.Meta(pattern=JOB_NAME)])
-_ITEM_NAME: Final = msgspec.structs.replace(_NAME, required=False)
+NAME: Final = Field("Name", _read_job_name, required=True, type=Annotated[str, msgspec.Meta(pattern=JOB_NAME)])
+_ITEM_NAME: Final = msgspec.structs.replace(NAME, required=False)
 GROUP_ITEM: Final = Body(
     "ItemRequest",
     "One item of a group. `Name` is one of `GroupOf`, and optional if that has one entry.",
@@ -79,7 +79,7 @@ TRIGGER_BODY: Final = Body(
 BATCH_ITEM: Final = Body(
     "LineAsked",
     "One trigger of a batch.",
-    _NAME,
+    NAME,
     inherited=_OVERRIDES,
     example={"Name": "fibonacci", "Args": ["42"]},
 )
@@ -159,5 +159,5 @@ def _read_named_trigger(batch: JsonLocation, index: int, item: JsonValue | bytes
         JsonLocation(batch.document, None, batch, index).error(str(error))
         return None
     fields = JsonObject(JsonLocation(batch.document, value, batch, index), BATCH_ITEM.keys)
-    name, overrides = _NAME.value_in(fields), read_overrides(fields)
+    name, overrides = NAME.value_in(fields), read_overrides(fields)
     return None if name is None else NamedTrigger(name.lower(), overrides)

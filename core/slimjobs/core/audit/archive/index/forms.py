@@ -60,6 +60,9 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     68: "webhook id entry:notification",
     69: None,
     70: "run failures:failures",
+    71: None,
+    72: None,
+    73: None,
     75: "cluster",
     76: "job slots",
     87: "dependency",
@@ -82,7 +85,7 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
 """The archive form of each snapshot table, by its number.
 
 A form has one word for the row, or one for each member if the row is a tuple. A table with None is left out: those have
-the idempotency keys, and the work that faults have left undone.
+the idempotency keys, and the work that is missing or was given up, with digests of its input.
 """
 
 STRUCT_FORMS: Final[Mapping[str, str]] = {
@@ -99,7 +102,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Dependency": "ready reason since",
     "DroppedFollowUps": "count at parent detail",
     "Histogram": "bounds counts total",
-    "JobFailures": "last unreported parameters unreported_since schedule triggered",
+    "JobFailures": "last unreported parameters unreported_since schedule triggered follows_quiet_day",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobOutcomes": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
     "failures_in_a_row successes measured_since earlier_pauses recent incidents failures_by_name dismissed_names",
@@ -114,7 +117,8 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
-    "place_index place_due_at scheduled_date first_try tried_ms previous_failure is_requested external",
+    "place_index place_due_at scheduled_date first_try tried_ms previous_failure is_requested external "
+    "work:omitted",
     "RemovedJob": "at had_other_command had_other_image had_other_args",
     "RemovedTimes": "total first last runs",
     "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at noticed",
@@ -122,7 +126,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Restrictions": "pauses limits changed_at",
     "Run": "run job definition overrides path enqueued_at ordinal admission admitted_at status uid attempt "
     "attempt_ended ended_at reason detail events without_image_since given_up stop awaits_start_since retried "
-    "newer_run chosen_pod first_try tried_ms has_result has_newer_success is_requested",
+    "newer_run chosen_pod first_try tried_ms has_result has_newer_success is_requested work:omitted",
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "RunFailure": "run parameters schedule scheduled_at",
     "RunOfRemoved": "instant is_counted",

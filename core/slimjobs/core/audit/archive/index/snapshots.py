@@ -17,8 +17,10 @@ from slimjobs.core.audit.archive.index.files import ObjectStore, decode_object
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.record import CHAIN_START
 from slimjobs.projections.runs.idempotency_keys import Keys
+from slimjobs.projections.runs.tables import keep_finished
 from slimjobs.projections.snapshot import restore, snapshot_frames
-from slimjobs.projections.state import State
+from slimjobs.projections.state import State, pack_queued, queued_numbers, unpack_finished, unpack_queued
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 
 CATALOG_SNAPSHOTS: Final = 256
 
@@ -36,11 +38,32 @@ class ArchivedSnapshot(msgspec.Struct, frozen=True):
 def encode_state(state: State) -> bytes:
     """Encode a snapshot for the index.
 
-    This clears the state's hash chain, idempotency keys and undone work: no replay needs them.
+    This clears the state's hash chain, idempotency keys and missing work: no replay needs them.
     """
     state.chain, state.keys = CHAIN_START, Keys()
-    state.undone.clear()
+    for table in (state.undone, state.failed_runs, state.given_up, state.unlisted):
+        table.clear()
+    if state.level >= LIST_LEVEL:
+        _clear_work(state)
     return b"".join(snapshot_frames(state))
+
+
+def _clear_work(state: State) -> None:
+    """A run's `work` is a digest of input."""
+    for run in state.active.values():
+        run.work = b""
+    for run_id in list(state.finished):
+        run = unpack_finished(state.finished[run_id])
+        if run.work:
+            run.work = b""
+            keep_finished(state, run)
+    for run_id in list(state.queued):
+        packed = state.queued[run_id]
+        queued = unpack_queued(packed)
+        if queued.work:
+            queued.work = b""
+            numbers = queued_numbers(packed)
+            state.queued[run_id] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
 
 
 def _raise(error: ArchiveError) -> None:

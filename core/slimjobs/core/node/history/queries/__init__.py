@@ -5,8 +5,9 @@ Read `reader` first. It answers the simple queries itself, and passes the others
 - `details` collects everything about one run, and `shared_waits` finds its waits for a pool or a concurrency key.
 - `comparison` compares a run with the last success of its job. `schedule_successes` finds those of its schedule.
 - `schedule_runs` lists the runs of a schedule with their retries.
-- `after_failure` finds what followed a failed run. `open_faults` tells it whether a dismissal came in time, and
-  `owed_times` which run has settled a scheduled time. `schedule_inputs` has the former inputs of schedules.
+- `after_failure` finds what followed a failed run. `listed` tells it whether a dismissal came in time, or `open_faults`
+  for older releases, and `owed_times` which run has settled a scheduled time.
+  `schedule_inputs` has the former inputs of schedules.
 - `make_ups` finds the other runs for a scheduled time, and `schedule_edits` the other ids of an edited schedule.
 - `unresolved` lists the failures that nobody has dealt with. `last_successes` tells it which schedules have recovered.
 - `skips` lists the times that schedules have skipped.

@@ -5,8 +5,10 @@ Say Monday's report fails, and Tuesday's succeeds. On Friday, somebody makes up 
     succeeded_retry        None: no run of its piece of work has succeeded (see `slimjobs.core.work.pieces`)
     made_up_by             Friday's run, which has succeeded for the same schedule and time (see `make_ups`)
     dismissal              Friday's, which is the first after the failure
-    dismissed_while_open   False: Tuesday's success had ended the fault (see `open_faults`), and resolved the failure
+    dismissed_while_open   False: Tuesday's success had taken the failure off the job's list (see `listed`)
     settled_by             None: that success has settled Monday, and no caller had started it (see `owed_times`)
+
+A failure from before the list is judged as its release did: by the job's fault (`open_faults`), and by `unresolved`.
 """
 
 from __future__ import annotations
@@ -20,9 +22,16 @@ from msgspec import UNSET, UnsetType
 
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.queries.conditions import Scope, visible
+from slimjobs.core.node.history.queries.listed import Listed, listed_periods
 from slimjobs.core.node.history.queries.make_ups import ScheduledTime, make_ups_of, scheduled_times
 from slimjobs.core.node.history.queries.open_faults import DismissedFailure, without_later_success
-from slimjobs.core.node.history.queries.owed_times import OwedTime, find_settlements
+from slimjobs.core.node.history.queries.owed_times import (
+    OwedTime,
+    find_settlements,
+    is_by_hand,
+    is_still_owed,
+    owes_its_time,
+)
 from slimjobs.core.node.history.queries.retries import SUCCESSES_OF_PIECE
 from slimjobs.core.node.history.queries.single_dismissals import first_run_dismissal, first_single_dismissals
 from slimjobs.core.node.history.queries.unresolved import unresolved_at
@@ -36,7 +45,7 @@ from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, Store
 from slimjobs.projections.history.views import ChangeTopic, HistoryStart, HistoryStatus
 
 LISTED_FOR_MS: Final = 86_400_000
-"""How long `slimjobs status` and the dashboard show an unresolved failure."""
+"""How long releases without the list showed an unresolved failure."""
 
 
 class AfterFailure(TypedDict):
@@ -58,14 +67,22 @@ def after_failures(
     losses = _Losses(tables, start, failures[0].failure_seq)
     times = scheduled_times(tables, scope, failures)
     make_ups = make_ups_of(tables, scope, failures, times)
-    singly = first_single_dismissals(tables, scope, [row.seq for row in failures])
+    listed = listed_periods(tables, failures)
+    singly = _first_single_dismissals(tables, scope, failures, listed)
     dismissals = _first_dismissals(tables, scope, failures, singly)
-    owed: dict[int, OwedTime] = {}
+    settled_by: dict[int, rendering.SettledByJson | None] = {}
     was_open: dict[int, bool | None] = {}
     if scope.viewer.has_role and scope.viewer.only_owner is None:  # other callers may not see the job's successes
         owed = _owed_times(tables, scope, failures, times, dismissals)
         dismissed = [DismissedFailure(row, dismissals[row.seq]) for row in failures if row.seq in dismissals]
-        was_open = _dismissed_while_open(tables, scope, dismissed, owed, losses)
+        older = [each for each in dismissed if each.row.seq not in listed]
+        was_open = _dismissed_while_open(tables, scope, older, owed, losses)
+        for each in (each for each in dismissed if each.row.seq in listed):
+            was_open[each.row.seq] = _was_listed(tables, each, listed[each.row.seq], owed.get(each.row.seq), losses)
+        for seq, period in listed.items():
+            if seq not in dismissals or period.until < dismissals[seq].seq:
+                settled_by[seq] = _done_by_hand(tables, scope, period)
+        settled_by |= {seq: _settled_by(time, losses) for seq, time in owed.items()}
     fields: dict[int, AfterFailure] = {}
     retries: dict[RunId | None, rendering.SucceededRetryJson | None] = {}
     for row in failures:
@@ -80,13 +97,14 @@ def after_failures(
             if own is not None:
                 dismissals[row.seq] = own
                 was_open[row.seq] = True
+        by_hand = settled_by.get(row.seq)
         fields[row.seq] = {
             "succeeded_retry": retry,
             "dismissal": rendering.dismissal_json(dismissals.get(row.seq), scope.viewer),
             "not_checked": _not_checked(row, start, losses.last_recovery, scope.viewer) or UNSET,
             "made_up_by": make_ups.get(row.seq),
             "dismissed_while_open": was_open.get(row.seq),
-            "settled_by": _settled_by(owed.get(row.seq), losses),
+            "settled_by": None if by_hand and retry and by_hand.id == retry.id else by_hand,
         }
     return fields
 
@@ -104,6 +122,20 @@ class _Losses:
         ends = [gap.end for gap in self._gaps if gap.first << POSITION_BITS < position]
         recovery = self._recovery_before(position) if self.last_recovery else 0
         return max([recovery, *ends]) << POSITION_BITS > failed.failure_seq
+
+
+def _first_single_dismissals(
+    tables: Tables, scope: Scope, failures: Sequence[StoredRun], listed: Mapping[int, Listed]
+) -> dict[int, int]:
+    """The dismissal of an item names its first failed run, and so covers the later ones that it does not name."""
+    found = first_single_dismissals(
+        tables, scope, {*(row.seq for row in failures), *(each.first for each in listed.values())}
+    )
+    for row in failures:
+        of_item = found.get(listed[row.seq].first, 0) if row.seq in listed else 0
+        if row.failure_seq < of_item < found.get(row.seq, LAST_SEQ):
+            found[row.seq] = of_item
+    return found
 
 
 def with_first_dismissals(tables: Tables, scope: Scope, failures: Iterable[StoredRun]) -> list[DismissedFailure]:
@@ -134,11 +166,6 @@ def _first_dismissals(
     return found
 
 
-def owes_its_time(row: StoredRun, times: Mapping[int, ScheduledTime]) -> bool:
-    """Items and follow-ups may have a scheduled time too, but it is that of their group or their parent."""
-    return row.seq in times and times[row.seq].seq == row.seq and row.parent is None
-
-
 def _owed_times(
     tables: Tables,
     scope: Scope,
@@ -156,10 +183,29 @@ def _owed_times(
     return owed
 
 
-def _settled_by(time: OwedTime | None, losses: _Losses) -> rendering.SettledByJson | None:
+def _done_by_hand(tables: Tables, scope: Scope, period: Listed) -> rendering.SettledByJson | None:
+    for run in tables.runs([period.done_by]) if period.done_by else ():
+        if is_by_hand(run) and scope.includes_run(run):
+            return rendering.SettledByJson(run_id_text(run.id), run.ended_at)
+    return None
+
+
+def _was_listed(
+    tables: Tables, failure: DismissedFailure, period: Listed, time: OwedTime | None, losses: _Losses
+) -> bool | None:
+    """None if the event that has ended it may be lost."""
+    row, dismissal = failure
+    if is_run_dismissal(dismissal):
+        return True
+    if not period.since < dismissal.seq < period.until or (time is not None and not is_still_owed(tables, time)):
+        return False
+    return None if losses.lie_between(row, dismissal.seq) else True
+
+
+def _settled_by(time: OwedTime, losses: _Losses) -> rendering.SettledByJson | None:
     """None too if the history may lack an earlier success."""
-    run = None if time is None else time.run_by_hand
-    if time is None or run is None or losses.lie_between(time.row, time.until):
+    run = time.run_by_hand
+    if run is None or losses.lie_between(time.row, time.until):
         return None
     return rendering.SettledByJson(run_id_text(run.id), run.ended_at)
 

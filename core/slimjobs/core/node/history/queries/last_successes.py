@@ -3,8 +3,6 @@
 Say Monday's and Tuesday's runs fail. A successful retry of Tuesday's run counts as the success of that run, so it
 settles Monday too. So does a success on Wednesday, even if an edit has given the schedule a new id in between.
 
-But if somebody has asked for Monday, by a make-up or a retry, only another run for Monday settles that run's failure.
-
 With `CatchUpSeconds`, a success settles no earlier time. As in the state, the key counts as it was at that success. A
 failure then needs another run for its time, or a time that has taken it over after a move.
 """
@@ -22,9 +20,9 @@ _IS_BY_HAND: Final = f"+caller IN (SELECT caller FROM callers WHERE name = '{Act
 _IS_REQUESTED: Final = f"({_IS_BY_HAND} AND (SELECT instant FROM origins WHERE seq = runs.seq) >= 0) IS TRUE"
 """SQL for whether the row `runs` is a make-up or a retry of a scheduled time that a caller has asked for."""
 
-IS_SETTLED: Final = f"""(
+IS_SETTLED: Final = """(
     SELECT last_successes.seq FROM origins CROSS JOIN last_successes USING (schedule) WHERE origins.seq = runs.seq
-) > runs.seq AND NOT {_IS_REQUESTED}"""
+) > runs.seq"""
 """SQL for whether the schedule of the row `runs` is known to have a later success that settles it."""
 
 

@@ -1,5 +1,7 @@
 """Tells whether a job was still failing when it was dismissed, or whether a success had ended that fault.
 
+This is only for failures from before the list of missing work (see `listed`).
+
 Say a dump fails on 1 July, and succeeds on 2 July. It fails again on 26 July, and is dismissed with a ticket. That is
 the first dismissal after both failures, but it was written only for the second.
 

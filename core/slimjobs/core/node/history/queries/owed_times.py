@@ -18,7 +18,7 @@ dismissal, they are read for at most `REPAIR_WITHIN_MS`.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import Final, NamedTuple
@@ -32,13 +32,15 @@ from slimjobs.core.node.history.queries.conditions import (
     last_enqueued_until,
     visible,
 )
+from slimjobs.core.node.history.queries.listed import stays_owed
+from slimjobs.core.node.history.queries.make_ups import ScheduledTime
 from slimjobs.core.node.history.queries.schedule_edits import Forms
 from slimjobs.core.node.history.queries.schedule_inputs import ScheduleInputs
 from slimjobs.core.node.history.queries.superseded import first_page, pages_of
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED
 from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, Tables, json_array
 from slimjobs.eventlog.events.actors import ActorKind
-from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, RunStopping, RunSucceeded
+from slimjobs.eventlog.events.runs import CANCELLED, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.utc import DAY_MS
 from slimjobs.projections.history.rows import NO_TRIGGER, StoredRun, StoredTrigger, kind_of_cause
@@ -60,6 +62,8 @@ class OwedTime:
     """The position in the log at which it has ended; `LAST_SEQ` if no end is known."""
     success: StoredRun | None = None
     """The run that has settled it, without its events, which may be large."""
+    removed_at: int | None = None
+    """The position at which its schedule was removed, if that has ended it."""
 
     @property
     def since(self) -> int:
@@ -93,9 +97,7 @@ class OwedTime:
             return None
         if run.ended_at > self.row.ended_at + REPAIR_WITHIN_MS:
             return None
-        is_follow_up = run.parent is not None and run.retry_of is None  # it has the actor of whatever ended its parent
-        kind = kind_of_cause(run.cause) if run.actor is None else run.actor.kind
-        return run if kind in (ActorKind.INTERNAL, ActorKind.EXTERNAL) and not is_follow_up else None
+        return run if is_by_hand(run) else None
 
 
 class _Cursor(NamedTuple):
@@ -111,6 +113,12 @@ def has_fired(row: StoredRun) -> bool:
     return row.actor is not None and row.actor.instant is not None
 
 
+def is_by_hand(run: StoredRun) -> bool:
+    is_follow_up = run.parent is not None and run.retry_of is None  # it has the actor of whatever ended its parent
+    kind = kind_of_cause(run.cause) if run.actor is None else run.actor.kind
+    return kind in (ActorKind.INTERNAL, ActorKind.EXTERNAL) and not is_follow_up
+
+
 def _is_for(success: StoredRun, instant: int) -> bool:
     return instant in (success.instant, *success.instead_of)
 
@@ -120,7 +128,7 @@ def _was_given_up(failed: StoredRun) -> bool:
     failure = failed.failure
     if failure is None or failure.reason != CANCELLED or failure.replaced_by is not None:
         return False
-    return not any(isinstance(each.event, RunFailed | RunStopping) and each.event.stays_owed for each in failed.events)
+    return not stays_owed(failed)
 
 
 def find_settlements(tables: Tables, scope: Scope, times: Sequence[OwedTime]) -> None:
@@ -139,8 +147,24 @@ def find_settlements(tables: Tables, scope: Scope, times: Sequence[OwedTime]) ->
         for time in dealt_with:
             removal = inputs.removal_after(time.forms, time.row.seq)
             if removal < time.until:
-                time.until = removal
+                time.until = time.removed_at = removal
                 time.success = None
+
+
+def is_still_owed(tables: Tables, time: OwedTime) -> bool:
+    """Whether neither a success nor its schedule's removal has ended the time, after `find_settlements`."""
+    if time.removed_at is None:
+        return time.success is None
+    # A run that fails after the removal is listed like a triggered one. Only declared schedules are in `edits`.
+    is_counted = "SELECT catches_up(definitions.body) FROM edits, definitions WHERE edits.seq = ? AND number = ?"
+    return (
+        time.removed_at < time.row.failure_seq or tables.number(is_counted, (time.removed_at, time.row.definition)) == 1
+    )
+
+
+def owes_its_time(row: StoredRun, times: Mapping[int, ScheduledTime]) -> bool:
+    """Items and follow-ups may have a scheduled time too, but it is that of their group or their parent."""
+    return row.seq in times and times[row.seq].seq == row.seq and row.parent is None
 
 
 class _Search:

@@ -1,18 +1,18 @@
-"""Finds the failures that nobody has dealt with. The dashboard and `slimjobs status` show them below the faults.
+"""Finds the failures that nobody has dealt with, for the filter `unresolved`.
 
-Say one customer's invoice fails, and the next customer's succeeds. The job then has no fault, but the first invoice is
-still missing. Its run is *unresolved* until one of these happens:
+Say one customer's invoice fails, and the next customer's succeeds. The first run is *unresolved* until one of these
+happens:
 
 - it is retried, requeued or replaced. A retry that fails is unresolved in its turn
 - it, its schedule or its job is dismissed, or its job is removed
-- a later run of its schedule succeeds. A failed make-up or retry instead needs another run for the same time, and so
-  does every failed time with `CatchUpSeconds` (see `last_successes`)
+- it leaves its job's list of missing work (see `listed`), for example because the same input succeeds or fails again
+- its scheduled time is no longer owed. `last_successes` finds most of those cheaply, and `owed_times` the rest
 - a newer trigger of its `ReplaceQueued` key is under way or has succeeded, so that a retry would bring back old input
 
 A cancelled run is never unresolved. A group stands for its items, and is resolved too once all that failed are retried.
-A success with the same input resolves nothing, since equal arguments need not mean the same work.
 
-Dismissals and later runs count only if the caller may see them. Direct retries always count, as they do for `Retried`.
+Dismissals and later runs count only if the caller may see them. Direct retries always count, as they do for `Retried`,
+and so does what the list has recorded.
 
 Failures are read in batches, newest first. What one batch has shown about a schedule or a job lets SQLite skip their
 other failures, so 100,000 of them cause little work in Python.
@@ -38,14 +38,17 @@ from slimjobs.core.node.history.queries.conditions import (
 )
 from slimjobs.core.node.history.queries.groups import ITEMS
 from slimjobs.core.node.history.queries.last_successes import IS_SETTLED, LastSuccesses
+from slimjobs.core.node.history.queries.listed import IS_UNLISTED
+from slimjobs.core.node.history.queries.make_ups import scheduled_times
+from slimjobs.core.node.history.queries.owed_times import OwedTime, find_settlements, is_still_owed, owes_its_time
 from slimjobs.core.node.history.queries.retries import first_run_of, has_retry
 from slimjobs.core.node.history.queries.schedule_runs import add_schedule_with_retries
 from slimjobs.core.node.history.queries.single_dismissals import first_single_dismissals
 from slimjobs.core.node.history.queries.superseded import superseded_among
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
-from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
+from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, Tables, json_array
 from slimjobs.eventlog.events.runs import CANCELLED
-from slimjobs.projections.history.rows import value_key
+from slimjobs.projections.history.rows import StoredRun, value_key
 from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, RunFilter, Unresolved
 
 BATCH_ROWS: Final = 500
@@ -93,7 +96,7 @@ def unresolved_at(tables: Tables, scope: Scope, failures: Collection[int], posit
     batch = [seq for (seq,) in tables.tuples(tuple[int], "seq", select, where.parameters)]
     successes.read_for(batch)
     remaining = sorted(set(batch) - successes.taken_over(batch))
-    found = set(_unresolved_among(tables, past, remaining, once_per_job=False))
+    found = {seq for seq, _ in _unresolved_among(tables, past, remaining)}
     tables.connection.execute("ROLLBACK TO past")  # the next call creates the same temporary table
     tables.connection.execute("RELEASE past")
     return found
@@ -119,7 +122,9 @@ def _unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int |
         successes.read_for(batch)
         not_dismissed = set(batch).difference(first_single_dismissals(tables, scope, batch))
         remaining = sorted(not_dismissed - successes.taken_over(sorted(not_dismissed)))
-        yield from _unresolved_among(tables, scope, remaining, once_per_job=selected.unresolved is Unresolved.LATEST)
+        for seq, job in _still_owed(tables, scope, _unresolved_among(tables, scope, remaining)):
+            if selected.unresolved is Unresolved.ALL or _list_job(tables, job):
+                yield seq
         last = min(batch) - 1
         batch_rows = 4 * BATCH_ROWS
 
@@ -133,6 +138,7 @@ def _candidates(scope: Scope, matching: Conditions) -> Conditions:
     # SQLite may reorder the terms of a WHERE clause, but not those of a CASE.
     where.add(
         f"""CASE WHEN {IS_SETTLED} THEN 0
+        WHEN {IS_UNLISTED} THEN 0
         WHEN {has_retry("runs")} THEN 0
         WHEN {_has_visible_group(scope)} THEN 0
         WHEN {_IS_DISMISSED.format(job="runs.job")} THEN 0
@@ -151,8 +157,8 @@ def _has_visible_group(scope: Scope) -> str:
     ) ELSE 0 END"""
 
 
-def _unresolved_among(tables: Tables, scope: Scope, batch: list[int], *, once_per_job: bool) -> Iterator[int]:
-    """Applies the expensive checks to a batch of candidates."""
+def _unresolved_among(tables: Tables, scope: Scope, batch: list[int]) -> list[tuple[int, str]]:
+    """Applies the expensive checks to a batch of candidates. Returns the rest with their jobs, newest first."""
     seen = visible(scope)
     # A run may be retried twice. The first retry is then resolved by the second, although it has no retry of its own.
     has_later_retry = f"""EXISTS (
@@ -173,9 +179,21 @@ def _unresolved_among(tables: Tables, scope: Scope, batch: list[int], *, once_pe
         ELSE NOT is_replaced(body) END"""
     rows = tables.tuples(tuple[int, str], "seq, job", select, (json_array(batch), *seen.parameters * 2))
     superseded = superseded_among(tables, scope, (seq for seq, _ in rows))
-    for seq, job in sorted(rows, reverse=True):
-        if seq not in superseded and (not once_per_job or _list_job(tables, job)):
-            yield seq
+    return [(seq, job) for seq, job in sorted(rows, reverse=True) if seq not in superseded]
+
+
+def _still_owed(tables: Tables, scope: Scope, failures: list[tuple[int, str]]) -> Iterator[tuple[int, str]]:
+    """Leaves out those whose time has ended otherwise, such as by a run by hand. It reads few rows at once."""
+    select = f"SELECT body FROM runs WHERE seq IN (SELECT seq FROM origins WHERE seq IN {EACH} AND instant >= 0)"
+    for start in range(0, len(failures), BATCH_ROWS):
+        part = failures[start : start + BATCH_ROWS]
+        rows = tables.bodies(StoredRun, select, (json_array(seq for seq, _ in part),))
+        times = scheduled_times(tables, scope, rows)
+        # With an end, the search for a run by hand is not limited to a week.
+        owed = [OwedTime(row, times[row.seq].forms, LAST_SEQ - 1) for row in rows if owes_its_time(row, times)]
+        find_settlements(tables, scope, owed)
+        ended = {time.row.seq for time in owed if not is_still_owed(tables, time)}
+        yield from (each for each in part if each[0] not in ended)
 
 
 def _list_job(tables: Tables, job: str) -> bool:

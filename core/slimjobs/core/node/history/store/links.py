@@ -84,8 +84,11 @@ def link_changes(connection: sqlite3.Connection, changes: Iterable[StoredChange]
     edits: list[tuple[int, str, bytes | None, bytes | None, bool]] = []
     for row in changes:
         if isinstance(row.after, RunDismissed | ScheduleDismissed):
-            named = row.after.schedule if isinstance(row.after, ScheduleDismissed) else parse_run_id(row.after.run_id)
-            ids = (named, *map(parse_run_id, row.after.run_ids))
+            ids: list[bytes | None] = list(map(parse_run_id, row.after.run_ids))
+            if isinstance(row.after, RunDismissed):
+                ids.append(parse_run_id(row.after.run_id))
+            elif row.after.instant is None:
+                ids.append(row.after.schedule)
             connection.executemany("INSERT OR IGNORE INTO dismissed VALUES (?, ?)", ((row.seq, each) for each in ids))
         elif _is_declared(row.after):
             edits.append((row.seq, row.job, None, parse_run_id(row.name), True))

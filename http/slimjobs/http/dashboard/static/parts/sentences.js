@@ -72,6 +72,11 @@ const SENTENCES = {
   RunFailed: runFailed,
   RunDeleted: () => "The run was deleted",
   RunGone: () => "The deleted run was cleaned up",
+  FailuresExpired: () => "Failed runs that are older than the retention were given up",
+  FailureUnlisted: ({ Outcome: outcome }) =>
+    outcome === "Merged"
+      ? "Another item of the missing work stands for this run"
+      : `The run's work was ${outcome === "Done" ? "done" : "given up"}`,
   RunsExpired: () => "The run expired, and is now only in the history",
   OutputKept: (event) => (event.Error ? `The output could not be kept: ${event.Error}` : "Output was kept"),
   ResultKept: (event) => (event.Result ? "The run returned a result" : "The result was withdrawn"),
@@ -86,7 +91,10 @@ const SENTENCES = {
   DefinitionRemoved: () => "The job was removed",
   JobOverdue: (event) => `The job became late, without a success since ${shortTime(event.NoSuccessSince)}`,
   JobRecovered: () => "The job is no longer late",
-  ScheduleDismissed: (event) => `A schedule's failures and missing times were dismissed${because(event.Reason)}`,
+  ScheduleDismissed: ({ Instant: instant, Reason: reason }) =>
+    instant
+      ? `The scheduled time ${shortTime(instant)} was dismissed${because(reason)}`
+      : `A schedule's failures and missing times were dismissed${because(reason)}`,
   RunDismissed: (event) => `The failure of the run ${event.RunId} was dismissed${because(event.Reason)}`,
   NoticesDismissed: (event) => `The job's notices were marked as intended${because(event.Reason)}`,
   JobDismissed: (event) => `The job's failures and missing times were dismissed${because(event.Reason)}`,

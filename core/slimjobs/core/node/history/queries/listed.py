@@ -1,0 +1,117 @@
+"""Tells from when to when a failure's work was in its job's list, from what the list has recorded.
+
+Say the invoices A1 and A2 fail with the same input, and A3 succeeds. The rows then have these `FailureUnlisted` events:
+
+    A1   merged into the item that began with A1; done by A3
+    A2   done by A3
+
+A run between A1 and A2 would only be merged, and end with A1's item. A run without such an event is listed until its
+dismissal. The list records no success of a scheduled time: `owed_times` finds those.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from slimjobs.core.node.history.queries.conditions import Conditions, add_action
+from slimjobs.core.node.history.store.tables import LAST_SEQ, Tables
+from slimjobs.eventlog.events.cluster import LevelRaised
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, RunId, RunStopping, parse_run_id
+from slimjobs.eventlog.events.schedules import FailureUnlisted, WorkOutcome
+from slimjobs.projections.history.rows import NO_RUN, POSITION_BITS, StoredChange, StoredRun
+from slimjobs.projections.history.views import ChangeTopic
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
+
+_EVENT_HEADS: Final = [encode((FailureUnlisted.__struct_config__.tag, NO_RUN, each))[1:] for each in WorkOutcome]
+
+IS_UNLISTED: Final = " OR ".join(f"instr(runs.body, x'{head.hex()}')" for head in _EVENT_HEADS)
+"""SQL for whether the row `runs` has a `FailureUnlisted`. No valid text contains the same bytes."""
+
+
+class Listed(NamedTuple):
+    """The positions in the log between which a failure's work was listed, unless it was dismissed or settled sooner."""
+
+    since: int
+    until: int
+    first: int
+    """The `seq` of its item's first failed run."""
+    done_by: RunId | None = None
+
+
+def listed_periods(tables: Tables, failures: Iterable[StoredRun]) -> dict[int, Listed]:
+    """By `seq`. A failure has none if it is older than the list, or if the history lacks its item's first run."""
+    begin = _begin_of_list(tables)
+    periods: dict[int, Listed] = {}
+    finals: dict[RunId, StoredRun] = {}
+    for row in sorted((each for each in failures if each.failure_seq > begin), key=lambda each: -each.seq):
+        final = finals[row.id] = _last_failed_try(tables, row, finals)
+        if not _has_joined(tables, final):
+            periods[row.seq] = Listed(0, 0, row.seq)
+            continue
+        first_id = _first_of(final)
+        for first in [final] if first_id == final.id else tables.runs([first_id]):
+            ends = ((position, event) for position, event in _unlistings(first) if not event.first_id)
+            until, event = next(ends, (LAST_SEQ, None))
+            periods[row.seq] = Listed(final.failure_seq, until, first.seq, event and parse_run_id(event.by_id))
+    return periods
+
+
+def runs_named_by(tables: Tables, failures: Iterable[StoredRun]) -> Iterator[str]:
+    """The other runs whose rows an archive must collect, with those that their own events name."""
+    finals: dict[RunId, StoredRun] = {}
+    for row in sorted(failures, key=lambda each: -each.seq):
+        finals[row.id] = _last_failed_try(tables, row, finals)
+        yield from filter(None, (event.first_id or event.by_id for _, event in _unlistings(finals[row.id])))
+
+
+def _begin_of_list(tables: Tables) -> int:
+    where = Conditions()
+    add_action(where, ChangeTopic.CLUSTER, "LevelRaised")
+    for change in tables.bodies(StoredChange, f"SELECT body FROM changes WHERE {where.sql}", where.parameters):
+        if isinstance(change.after, LevelRaised) and change.after.level >= LIST_LEVEL:
+            return change.seq
+    meta = tables.meta()
+    return 0 if meta is not None and meta.progress.level >= LIST_LEVEL else LAST_SEQ
+
+
+def _next_try(tables: Tables, row: StoredRun) -> StoredRun | None:
+    failure = row.failure
+    return (
+        None if failure is None or failure.requeued_as is None else next(iter(tables.runs([failure.requeued_as])), None)
+    )
+
+
+def _last_failed_try(tables: Tables, row: StoredRun, known: dict[RunId, StoredRun]) -> StoredRun:
+    """Only a run's last try joins the list. It stands for the earlier ones."""
+    while row.id not in known:
+        following = _next_try(tables, row)
+        if following is None or following.failure is None or following.reason == CANCELLED:
+            return row
+        row = following
+    return known[row.id]
+
+
+def _has_joined(tables: Tables, row: StoredRun) -> bool:
+    failure = row.failure
+    if failure is None or failure.reason == CANCELLED or failure.replaced_by is not None or row.group is not None:
+        return False
+    following = _next_try(tables, row)
+    return failure.requeued_as is None or (following is not None and stays_owed(following))
+
+
+def stays_owed(stopped: StoredRun) -> bool:
+    """Whether a caller without a role has cancelled the run, which gives up no work."""
+    return any(isinstance(each.event, RunFailed | RunStopping) and each.event.stays_owed for each in stopped.events)
+
+
+def _first_of(row: StoredRun) -> RunId:
+    named = (parse_run_id(event.first_id) for _, event in _unlistings(row))
+    return next(filter(None, named), row.id)
+
+
+def _unlistings(row: StoredRun) -> Iterator[tuple[int, FailureUnlisted]]:
+    for each in row.events:
+        if type(each.event) is FailureUnlisted:
+            yield row.index + each.index << POSITION_BITS | each.position, each.event

@@ -14,6 +14,7 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleAdded
 from slimjobs.projections.schedules.tables import added_schedule
+from slimjobs.projections.work.unmet import Cause, Unmet
 from tests.core.decide.support.log_builder import LogBuilder
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, Scene, plan
 from tests.support.work import lines_of
@@ -75,7 +76,7 @@ def test_filter_counts_the_whole_job_and_names_the_command_that_needs_attention_
     assert page.rows[0].owed_since == NINE
     [owing] = page.owing
     assert owing.count == 2
-    assert owing.make_up_command == "slimjobs schedule run --from 2023-11-15 --to 2023-11-15 dump"
+    assert owing.make_up_command == "slimjobs retry --missing dump"
     assert owing.make_up_command in [each.make_up_command for each in scene.entries()]
 
 
@@ -128,6 +129,24 @@ def test_search_does_not_copy_the_matches(text):
         tracemalloc.stop()
     assert total == 10_000
     assert peak < 50_000
+
+
+def test_search_among_many_missing_times_takes_short_steps():
+    state = with_schedules(2000, lambda _: "dump", {"dump": JOB})
+    for schedule in state.schedules.by_id:
+        state.owed.put_unmet(schedule, Unmet(MIDNIGHT_MS, Cause.NO_LEADER))
+    query = SearchSchedules(job=None, text="", owing=True, offset=0, limit=50, **ADMINISTRATOR.as_fields())
+    reading = page_of_schedules(state, query, state.at, StepBudget())
+    lengths = []
+    while length := lines_of(lambda: next(reading, None)):
+        lengths.append(length)
+    assert max(lengths) < 40_000
+
+
+def test_missing_time_of_a_paused_schedule_is_still_owed():
+    scene = after_nine("cask")
+    scene.send(commands.PauseSchedule("dump", scene.schedule(2), True, True))
+    assert [each.owed_since for each in search(scene.state, owing=True).rows] == [NINE]
 
 
 def test_names_without_a_definition_do_not_multiply_the_work_for_an_external_caller():

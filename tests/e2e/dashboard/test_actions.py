@@ -192,15 +192,6 @@ def test_failure_is_found_read_and_retried(page, served):
     assert (retry["RetryOf"], retry["Args"]) == (failed, ["an argument"])
 
 
-def test_overview_retries_failure(page, served):
-    failed = ended(served, "again", "first")
-    ended(served, "again", "second")  # the fault shows this one, so the first is a further failure
-    visit(page, served.url)
-    press(page, f"Retry {failed}")
-    expect(page.locator(".toast")).to_contain_text("Retried again")
-    assert [run["RetryOf"] for run in runs_of(served, "again")] == [failed, "", ""]
-
-
 @pytest.mark.usefixtures("failing_requests")  # an update may ask for what has just been removed
 def test_cancel_and_delete_ask_first(page, served):
     run = served.trigger("stopped")

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from slimjobs.testing import Simulation
-from tests.e2e.dashboard.support.browser import card, fact, press, row, visit
+from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, ended, post, runs_of
 from tests.e2e.dashboard.support.refusals import unavailable
 from tests.support.nodes import node, slimjobs
@@ -90,35 +90,32 @@ def test_notice_of_a_pause_comes_last_and_offers_resume(page, served):
     served.client.request("DELETE", f"/job-schedules/fixed/{schedule}")
 
 
-def test_lines_offer_their_run_and_a_dismissal(page, served):
-    def entry(kind, job, remedy):
-        fields = {"Severity": "Notice", "Subject": "a" * 16, "Timestamp": None, "Nodes": []}
+def test_lines_have_controls_by_their_kind_and_the_remedy_as_it_is(page, served):
+    def entry(kind, job, remedy, severity="Notice"):
+        fields = {"Severity": severity, "Subject": "a" * 16, "Timestamp": 0, "Nodes": []}
         return {"Kind": kind, "Job": job, "Text": kind, "Remedy": remedy, **fields}
 
+    remedy = f"if it <b>hangs</b>: slimjobs cancel paused/{'b' * 16}"
     entries = [
-        entry(
-            "WorkLate", "paused", f"if it hangs: slimjobs cancel paused/{'b' * 16} && slimjobs retry paused/{'b' * 16}"
-        ),
-        entry("WorkLate", "showcase", f"slimjobs schedule run showcase/{'a' * 16}"),
-        entry("RunWarned", "limited", f"slimjobs show {'a' * 16}"),
+        entry("WorkLate", "paused", remedy, "Fault"),
+        entry("WorkLate", "showcase", "wait"),
+        entry("RunWarned", "limited", "look at it"),
         entry("MemberUnreachable", None, "start it") | {"Subject": "lost"},
     ]
     cluster = served.client.request("GET", "/cluster").body
     cluster["Members"].append(cluster["Members"][0] | {"Name": "lost", "LastContactMs": -1})
     page.route(re.compile(r"\d/cluster"), lambda route: route.fulfill(json=cluster))
     page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=entries))
-    page.route(re.compile("unresolved="), lambda route: route.fulfill(json=[]))
     visit(page, served.url)
     attention = card(page, "Needs attention")
-    controls = ["Changes", "Open run", "Dismiss", "Dismiss", "Open run"]
+    controls = ["Changes", "Open runs", "Dismiss", "Open runs", "Mark as intended", "Open run"]
     expect(attention.locator(".button, button")).to_have_text(controls)
     expect(attention.get_by_role("listitem")).to_have_count(4)  # the lost node has only the page's own line
-    expect(attention.get_by_role("listitem").nth(1)).to_contain_text("WorkLate; if it hangs: cancel and retry it")
-    expect(attention.get_by_role("link", name="Open run").first).to_have_attribute("href", f"#/paused/{'b' * 16}")
-    expect(attention.locator("code")).to_have_text([f"slimjobs schedule run showcase/{'a' * 16}"])
+    expect(attention.get_by_role("listitem").nth(1)).to_contain_text(f"WorkLate; {remedy}")
+    expect(attention.get_by_role("link", name="Open run").last).to_have_attribute("href", f"#/limited/{'a' * 16}")
     attention.get_by_role("button", name="Dismiss faults of paused").click()
     page.get_by_role("dialog").get_by_role("button", name="Dismiss").click()
-    expect(page.get_by_text("The failures and missing times of paused are dismissed.")).to_be_visible()
+    expect(page.get_by_text("The missing work of paused is dismissed.")).to_be_visible()
     assert served.client.request("GET", "/changes?job=paused").body[0]["Action"] == "Dismissed"
 
 
@@ -127,22 +124,7 @@ def test_problems_of_schedules_that_do_not_fire_each_keep_their_line(page, serve
     texts = [f"Schedule {number} does not fire" for number in range(4)]
     page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=[{**fields, "Text": t} for t in texts]))
     visit(page, served.url)
-    expect(card(page, "Needs attention").locator("li:not(.further) p")).to_have_text(texts)
-
-
-def test_dismissal_of_an_old_pause_names_what_it_marks(page, served):
-    fields = {"Severity": "Notice", "Remedy": "resume it", "Subject": "a" * 16, "Timestamp": 0, "Nodes": []}
-    notice = {"Kind": "SchedulePaused", "Job": "paused", "Text": "its <b>schedule</b> is paused", **fields}
-
-    def with_notice(route):
-        route.fulfill(json=route.fetch().json() | {"Intended": [notice]})
-
-    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=[notice]))
-    page.route(re.compile(r"/dismiss$"), with_notice)
-    visit(page, served.url)
-    page.get_by_role("button", name="Dismiss faults of paused").click()
-    page.get_by_role("dialog").get_by_role("button", name="Dismiss").click()
-    expect(page.get_by_text(f"are dismissed. Marked as intended: {notice['Text']}.")).to_be_visible()
+    expect(card(page, "Needs attention").locator("li p")).to_have_text(texts)
 
 
 @pytest.mark.usefixtures("failing_requests")
@@ -169,23 +151,6 @@ def test_missing_time_of_a_removed_job_can_be_dismissed(page):
         page.close()
 
 
-def test_failure_counts_the_failing_schedules_and_names_the_newest(page):
-    with Simulation({"Configurations": {"report": {"Command": ["report"], "BackoffLimit": 0}}}) as simulation:
-        simulation.job("report", exit_codes=[3, 3])
-        for hour, alias in enumerate(("acme", "globex"), 1):
-            simulation.client.set_schedule("report", alias, f"0 {hour} 1 1 *")
-        simulation.advance(3 * 3600)
-        visit(page, simulation.url)
-        attention = card(page, "Needs attention")
-        expect(attention).to_contain_text("report (globex) failed")
-        expect(attention).to_contain_text("2 schedules are failing, the newest is globex.")
-        expect(attention.locator("code")).to_have_text(simulation.client.attention()[0].make_up_command)
-        attention.get_by_role("link", name="Open schedules of report").click()
-        expect(page).to_have_url(re.compile(r"#schedules\?job=report&owing=true$"))
-        expect(card(page, "All schedules").locator("tbody tr")).to_have_count(2)
-        page.close()  # it would poll the ended simulation
-
-
 def test_many_skipped_or_paused_schedules_of_a_job_share_one_line(page):
     paused = [{"Schedule": f"{minute} 1 * * *"} for minute in range(20)]
     with Simulation({"Configurations": {job: {"Command": [job]} for job in ("report", "rest")}}) as simulation:
@@ -200,13 +165,11 @@ def test_many_skipped_or_paused_schedules_of_a_job_share_one_line(page):
         visit(page, simulation.url)
         attention = card(page, "Needs attention")
         expect(attention.get_by_role("listitem")).to_contain_text(
-            ["The service was down", "30 schedules are affected", "20 schedules are paused"]
+            ["The service was down", "report: 30 ", "20 schedules are paused"]
         )
         expect(attention.get_by_role("listitem")).to_have_count(3)
         expect(attention.locator("summary")).to_have_count(0)
-        expect(attention.locator("code")).to_have_text(client.attention()[0].make_up_command)
-        owing = attention.get_by_role("link", name="Open schedules of report")
-        expect(owing).to_have_attribute("href", "#schedules?job=report&owing=true")
+        expect(attention.get_by_role("link", name="Open list of report")).to_have_attribute("href", "#/report")
         attention.get_by_role("link", name="Open schedules of rest").click()
         expect(card(page, "All schedules").get_by_role("button", name="Resume")).to_have_count(20)
         page.close()
@@ -226,7 +189,6 @@ def test_many_failing_jobs_are_counted_but_loaded_only_on_request(page, count):
         visit(page, simulation.url)
         assert sum(int(got.headers.get("content-length", 0)) for got in responses) in range(10_000, 80_000)
         attention = card(page, "Needs attention")
-        expect(attention.locator(".further")).to_have_count(0)  # each failure is that of a fault, read or not
         attention.get_by_text(f"{count - 5:,} more").click()
         press(attention, "Show all")
         press(attention, "Next")
@@ -246,24 +208,13 @@ def test_skipped_time_is_made_up_with_a_button_instead_of_a_command(page):
         attention = card(page, "Needs attention")
         expect(attention).to_contain_text("was skipped")
         expect(attention).not_to_contain_text("slimjobs")
-        press(attention, "Make up for report")
-        expect(page.get_by_text("Triggered report")).to_be_visible()
+        press(attention, "Run again: missing work of report")
+        confirm(page, "Run again")
+        expect(page.get_by_text("Triggered 1 run")).to_be_visible()
         last = simulation.client.request("GET", "/job-schedules/report/acme").body["LastOutcome"]
         assert last["ScheduledTimestamp"] == skipped["Timestamp"]
         assert last["Id"]
         page.close()
-
-
-def test_owed_time_with_a_failed_run_is_made_up_by_a_retry(page, served):
-    [failed] = runs_of(served, BROKEN[0])
-    fields = {"Severity": "Fault", "Subject": "a" * 16, "Timestamp": 0, "Nodes": [], "Text": "its run was skipped"}
-    remedy = f"slimjobs retry {BROKEN[0]}/{failed['Id']}"
-    skipped = {"Kind": "ScheduleSkipped", "Job": BROKEN[0], "Remedy": remedy, **fields}
-    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=[skipped]))
-    visit(page, served.url)
-    press(page, f"Make up for {BROKEN[0]}")
-    expect(page.get_by_text(f"Retried {BROKEN[0]}")).to_be_visible()
-    assert runs_of(served, BROKEN[0])[0]["RetryOf"] == failed["Id"]
 
 
 def test_limit_is_removed_from_its_line(page, served):
@@ -272,13 +223,3 @@ def test_limit_is_removed_from_its_line(page, served):
     press(card(page, "Needs attention"), "Remove the limit of limited")
     expect(card(page, "Needs attention")).not_to_contain_text("is limited")
     served.client.limit_queue("limited", 1)
-
-
-def test_external_viewer_is_not_sent_to_a_filter_that_needs_a_role(page, served):
-    fields = {"Severity": "Fault", "Remedy": "", "Subject": "a" * 16, "Timestamp": 0, "Nodes": [], "SimilarCount": 4}
-    skipped = {"Kind": "ScheduleSkipped", "Job": "paused", "Text": "its run was skipped", **fields}
-    page.route(re.compile(r"\d/whoami"), lambda route: route.fulfill(json=route.fetch().json() | {"Internal": False}))
-    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=[skipped]))
-    visit(page, served.url)
-    schedules = page.get_by_role("link", name="Open schedules of paused")
-    expect(schedules).to_have_attribute("href", "#schedules?job=paused")

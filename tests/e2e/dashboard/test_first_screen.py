@@ -77,15 +77,14 @@ def requested_axes(page):
     yield axes
 
 
-def test_eight_jobs_fit_below_two_faults_and_three_further_failures(page, served):
+def test_eight_jobs_fit_below_three_faults(page, served):
     visit(page, served.url)
     faults = [each["Job"] for each in served.get("/attention") if each["Severity"] == "Fault"]
-    assert sorted(faults) == ["db-dump", "send-invoices"]
-    expect(card(page, "Needs attention").locator(".run-error")).to_have_count(5)
+    assert sorted(faults) == ["db-dump", "send-invoices", "transcode"]
+    expect(card(page, "Needs attention").locator(".run-error")).to_have_count(3)
     rows = card(page, "Jobs").locator("tbody tr")
     expect(rows).to_have_count(len(JOBS))
     expect(rows.locator(".job-summary")).to_have_count(len(JOBS))
-    expect(card(page, "Needs attention").get_by_text("Not retried")).to_have_count(3)
     expect(card(page, "Jobs").locator("header")).to_contain_text("10 in all")
     expect(card(page, "Jobs").locator(".legend li").last).to_have_text("Coming up")
     assert page.viewport_size == {"width": 1440, "height": 900}
@@ -100,7 +99,7 @@ def test_rows_tell_what_failed_what_took_long_and_what_runs_next(page, served):
         return job_row(page, name).locator(f"[data-label='{column}'] > *")
 
     visit(page, served.url)
-    expect(card(page, "Jobs").locator("a.job")).to_contain_text(["db-dump", "send-invoices", "clean-sessions"])
+    expect(card(page, "Jobs").locator("a.job")).to_contain_text(["db-dump", "send-invoices", "transcode"])
     failure = re.compile(r"^exit 3 after [\d.]+ s, usually 2\d min$")
     expect(lines("db-dump", "Last run")).to_have_text(["Failed 6 h ago", failure])
     long_run = re.compile(r"^took 2 h 10 min, usually (19|2\d) min$")

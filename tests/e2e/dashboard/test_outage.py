@@ -64,7 +64,6 @@ def test_first_screen_says_when_the_service_was_down_and_what_did_not_run(page, 
     expect(card(page, "Jobs").locator("a.job")).to_contain_text(["db-dump", "renew-certificates", "clean-sessions"])
     expect(state_of(page, "db-dump")).to_have_text("Missing 5 h agothe run for 02:30:00 is missing")
     expect(state_of(page, "db-dump").locator(".status")).to_have_class("status bad")
-    expect(state_of(page, "db-dump").locator(".status")).to_have_attribute("data-tip", "No run at 02:30:00")
     expect(state_of(page, "update-search-index")).to_be_in_viewport()
     assert skip_marks(page, "poll-orders") == ["No run for 18 due times from 02:00:00 to 04:50:00"]
     assert skip_marks(page, "db-dump") == ["No run at 02:30:00"]
@@ -79,39 +78,13 @@ def test_job_that_catches_up_is_not_green_while_days_are_missing(page):
         simulation.advance(timedelta(days=2, hours=8))
         visit_at_its_time(page, simulation)
         expect(card(page, "Jobs").locator("a.job")).to_have_text(["report", "backup"])
-        expect(state_of(page, "report")).to_have_text("Missing 1 d ago3 times are missing")
-        expect(state_of(page, "report").locator(".status")).to_have_attribute("data-tip", re.compile("^No success for"))
-        expect(lines(page).first).to_contain_text("3 times since 2030-01-07 are missing; to make up what is missing: ")
-        command = "slimjobs schedule run --from 2030-01-07 --to 2030-01-08 report"
-        expect(card(page, "Needs attention").locator("code", has_text="slimjobs")).to_have_text([command])
+        expect(state_of(page, "report")).to_have_text("Missing 1 d ago3 items are missing")
+        expect(lines(page)).to_have_count(1)
+        expect(lines(page)).not_to_contain_text("slimjobs")
         assert_accessible(page)
 
         visit_at_its_time(page, simulation, "#/report")
         expect(fact(card(page, "Definition"), "Makes up")).to_contain_text("within 7 d")
-
-
-def test_command_of_several_skipped_schedules_is_shown_once(page):
-    with reports(page, "acme", "birch", CatchUpSeconds=3600) as simulation:
-        simulation.outage(timedelta(days=1, hours=8))
-        visit_at_its_time(page, simulation)
-        faults = lines(page).filter(has=page.locator("a.job"))
-        expect(faults).to_contain_text(["2 times since 2030-01-07 are missing", "what is missing: the command above"])
-        expect(faults.locator("code")).to_have_text(["slimjobs schedule run --from 2030-01-07 --to 2030-01-08 report"])
-
-
-def test_each_step_of_a_remedy_is_shown_and_a_placeholder_gets_no_button(page, morning):
-    commands = [
-        "slimjobs schedule run --from 2030-01-01 --to 2030-01-02 db-dump",
-        f"slimjobs schedule run db-dump/{'a' * 16} --for TIME",
-        f"slimjobs dismiss db-dump/{'a' * 16}",
-    ]
-    remedy = "{}; for a time that it lists as unknown: {}; to give up the rest: {}".format(*commands)
-    entry = {"Kind": "ScheduleSkipped", "Severity": "Fault", "Job": "db-dump", "Subject": "a" * 16, "Nodes": []}
-    answer = [entry | {"Text": "it was skipped", "Remedy": remedy}]
-    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=answer))
-    visit_at_its_time(page, morning)
-    expect(lines(page).locator("code")).to_have_text(commands)
-    expect(lines(page).locator(".button, button")).to_have_text(["Open schedule", "Dismiss"])
 
 
 def test_dismissal_of_a_schedule_counts_its_waiting_times_and_spares_the_others(page):
@@ -120,18 +93,19 @@ def test_dismissal_of_a_schedule_counts_its_waiting_times_and_spares_the_others(
         simulation.outage(timedelta(days=4, hours=8))
         simulation.advance(timedelta(minutes=1))
         visit_at_its_time(page, simulation)
-        faults = lines(page).filter(has=page.locator("a.job"))
-        expect(faults).to_contain_text(["slimjobs is making them up; wait, or see their runs"] * 2)
-        expect(state_of(page, "report")).to_contain_text("10 times are being made up")
-        press(faults.first, "Dismiss faults of report")
-        expect(page.get_by_label("What to dismiss")).to_have_value(re.compile("^job-schedules/report/"))
+        expect(lines(page).filter(has=page.locator("a.job"))).to_have_count(1)
+        expect(state_of(page, "report")).to_contain_text("10 items are being run again")
+        visit_at_its_time(page, simulation, "#/report")
+        card(page, "Missing work").get_by_role("link", name="Schedule").first.click()
+        expect(card(page, "Missing work").locator("header")).to_contain_text("5 items, 5 under way")
+        press(page, "Dismiss all")
         assert_accessible(page)
         confirm(page, "Dismiss")
         expect(page.locator(".toast")).to_contain_text(
-            "are dismissed. Given up: 5 due times that the service was going to make up."
+            "is dismissed. Given up: 5 due times that the service was going to make up."
         )
-        expect(faults).to_have_count(1)
-        expect(state_of(page, "report")).to_contain_text("5 times are being made up")
+        visit_at_its_time(page, simulation)
+        expect(state_of(page, "report")).to_contain_text("5 items are being run again")
 
 
 def test_dismissed_failure_is_grey_and_its_page_has_the_reason(page):
@@ -154,7 +128,7 @@ def test_dismissed_failure_is_grey_and_its_page_has_the_reason(page):
         assert_accessible(page)
 
 
-def test_one_failure_is_dismissed_on_its_page_and_the_job_only_by_choice(page):
+def test_one_failure_is_dismissed_on_its_page_and_all_on_the_overview(page):
     with reports(page, "acme", "birch", "cedar") as simulation:
         simulation.job("report", exit_codes=[1])
         simulation.advance(timedelta(hours=8))
@@ -164,10 +138,9 @@ def test_one_failure_is_dismissed_on_its_page_and_the_job_only_by_choice(page):
         expect(page.locator(".page-header")).to_contain_text("Dismissed")
 
         visit_at_its_time(page, simulation)
-        expect(state_of(page, "report")).to_contain_text("2 times are missing")
+        expect(state_of(page, "report")).to_contain_text("2 items are missing")
         press(lines(page), "Dismiss faults of report")
-        page.get_by_label("What to dismiss").select_option(label="All failures and missing times of report")
-        expect(page.get_by_role("dialog")).to_contain_text("This job's failures")
+        expect(page.get_by_role("dialog")).to_contain_text("Dismiss all missing work of report?")
         confirm(page, "Dismiss")
         expect(page.locator(".page-header")).to_contain_text("Nothing needs attention")
 
@@ -188,8 +161,10 @@ def test_job_is_not_dismissed_in_place_of_a_schedule(page, morning, status, deta
         route.fulfill(status=status, json={"detail": detail})
 
     page.route(re.compile("/dismiss$"), refuse)
-    visit_at_its_time(page, morning)
-    press(page, "Dismiss faults of db-dump")
+    visit_at_its_time(page, morning, "#/db-dump")
+    card(page, "Missing work").get_by_role("link", name="Schedule").click()
+    expect(card(page, "Past runs")).to_be_visible()
+    press(page, "Dismiss all")
     press(page.get_by_role("dialog"), "Dismiss")
     expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text(expected)
     assert len(posted) == 1

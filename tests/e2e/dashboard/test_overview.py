@@ -73,7 +73,7 @@ def test_failures_come_first_and_pages_reach_every_job(page, served):
     assert page.locator("main tbody tr").count() == 20 + 1  # jobs and the pool
 
     entries = served.get("/attention")
-    first = attention.locator("> ul > li:not(.further) a.job").all_inner_texts()
+    first = attention.locator("> ul > li a.job").all_inner_texts()
     assert len(first) <= 5 * len({(each["Kind"], each["Severity"]) for each in entries})
     attention.get_by_text(f"{len(entries) - len(first)} more").click()
     press(attention, "Show all")
@@ -104,7 +104,7 @@ def test_every_failure_has_its_error_and_no_request_names_many_runs(page, served
     page.on("request", lambda sent: asked.extend(parse_qs(urlsplit(sent.url).query).get("id", [])))
     visit(page, f"{served.url}/#/?attention=all")
     attention = card(page, "Needs attention")
-    shown = attention.locator("> ul > li:not(.further) .run-error").all_text_contents()
+    shown = attention.locator("> ul > li .run-error").all_text_contents()
     attention.locator("summary").click()
     failing = len(NAMES) - 1
     while len(shown) < failing:

@@ -113,12 +113,11 @@ def test_external_viewer_gets_neither_outcomes_nor_their_order(page, served):
     expect(page.locator("td .status").or_(page.get_by_label("Show"))).to_have_count(0)
 
 
-def test_owed_times_are_counted_with_the_command_that_makes_them_up(page, served):
+def test_owed_times_are_counted_and_lead_to_the_list(page, served):
     keep_signed_in(page, TOKEN)
     visit(page, f"{served.url}/#schedules?job=report&owing=true")
-    [command] = {each["MakeUpCommand"] for each in served.get("/attention") if each["Job"] == "report"} - {None}
     expect(page.locator(".notice")).to_contain_text("report: 9,000 schedules have missing times")
-    expect(page.locator(".notice code")).to_have_text(command)
+    expect(page.get_by_role("link", name="Open its missing work")).to_have_attribute("href", "#/report")
     expect(row(page, "customer-10")).to_contain_text(re.compile("No run.*Missing"))
     press(page, "Next")
     expect(page.locator("td.alias").first).to_have_text("customer-50")

@@ -64,10 +64,11 @@ def test_job_with_a_skipped_time_comes_first_until_a_run_has_succeeded():
         assert names(sim) == ["backup", "renew"]
 
 
-def test_skips_of_a_single_schedule_are_counted_as_in_its_fault():
+def test_skips_of_a_schedule_that_does_not_catch_up_are_one_item():
     with simulation({"renew": {}}, {"renew": "15 2 * * *"}) as sim:
         sim.outage(3 * DAY + 8 * HOUR)
-        assert row(sim, "renew")["Missing"]["Times"] == 4
+        assert row(sim, "renew")["Missing"]["Times"] is None
+        assert row(sim, "renew")["MissingItems"]["Total"] == 1
 
 
 def test_failed_time_of_a_job_that_catches_up_is_missing_after_later_successes():
@@ -108,6 +109,33 @@ def test_dismissed_failure_is_not_on_top_but_the_next_failure_is():
         sim.advance(MINUTE)
         assert names(sim) == ["dump", "backup"]
         assert not row(sim, "dump")["Dismissed"]
+
+
+def test_failure_between_successes_is_on_top_until_its_retry_has_succeeded():
+    with simulation({"backup": {}, "invoice": {}}) as sim:
+        sim.job("invoice", exit_codes=[0, 1, 0])
+        for customer in ("acme", "bolt", "cask"):
+            sim.client.trigger("invoice", [customer])
+            sim.advance(MINUTE)
+        failed = sim.attempts[1].run_id
+        assert names(sim) == ["invoice", "backup"]
+        assert row(sim, "invoice")["Missing"] is None
+        assert row(sim, "invoice")["MissingItems"]["Run"] == failed
+        call(sim, "POST", f"/runs/{failed}/retry")
+        assert row(sim, "invoice")["MissingItems"]["UnderWay"] == 1
+        sim.advance(MINUTE)
+        assert names(sim) == ["backup", "invoice"]
+
+
+def test_missing_time_is_described_behind_newer_triggered_failures():
+    with simulation({"dump": {}}, {"dump": "0 2 * * *"}) as sim:
+        sim.outage(5 * HOUR)
+        sim.job("dump", exit_codes=[1])
+        for customer in "abcd":
+            sim.client.trigger("dump", [customer])
+        sim.advance(MINUTE)
+        assert row(sim, "dump")["MissingItems"]["Total"] == 5
+        assert row(sim, "dump")["Missing"]["ScheduledTimestamp"] == ms(2 * HOUR)
 
 
 def test_lane_keeps_skips_that_the_schedule_has_forgotten():

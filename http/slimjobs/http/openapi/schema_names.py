@@ -18,7 +18,7 @@ from slimjobs.core.configuration.fields.rendering import (
     SubscriptionJson,
     VariableJson,
 )
-from slimjobs.core.machine.overview.views import MissingWork, OverviewTotals
+from slimjobs.core.machine.overview.views import MissingItems, MissingWork, OverviewTotals
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.core.node.backups.api import SnapshotPage
 from slimjobs.core.node.backups.document import BackupHead
@@ -71,6 +71,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     MarkKind: "LaneMarkKind",
     rendering.LastRunJson: "LastRun",
     OverviewTotals: "OverviewTotals",
+    MissingItems: "MissingItems",
     MissingWork: "MissingWork",
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",

@@ -8,6 +8,6 @@ expect that a job, schedule or run has gone when they look it up again.
 - `views` has the request and the result
 - `page` searches, sorts and adds up the jobs, and builds the rows of the page
 - `loads` counts a job's queued and active runs, as far as the caller may see them
-- `missing` finds the scheduled times that still lack a success
+- `missing` adds up each job's missing work
 - `times` finds the coming times of a job's schedules
 """

@@ -1,101 +1,74 @@
-"""Finds the scheduled times that keep a job from being healthy, although its last run may have succeeded.
-
-Say a certificate was renewed on Monday, and the service was down at Tuesday's time. The job's last run is a success,
-but Tuesday is *missing* until a run settles it. So is a time whose run has failed. As in the faults, paused schedules
-and the times that `Forbid` skips are left out.
-"""
+"""Says what each job's row shows of its missing work. The list of missing work decides; this only adds it up."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
-
-from slimjobs.core.machine.overview.views import MissingWork
-from slimjobs.core.machine.stepping import StepBudget, Steps, remaining_schedules
+from slimjobs.core.machine.attention import missing_work
+from slimjobs.core.machine.overview.views import MissingItems, MissingWork
+from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
-from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import State
-from slimjobs.projections.work.catch_up import window_ms
-from slimjobs.projections.work.owed import Owed
-from slimjobs.projections.work.unmet import MISSED, MISSING, Cause, Unmet
-
-_SKIPPED_OR_FAILED: Final = MISSED | {Cause.FAILED}
-
-_VISITS_PER_OWING_SCHEDULE: Final = 5
-_ENTRIES_PER_VISIT: Final = 10
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work.missing import NOTHING, Item, ItemCause, ItemState, Summary
 
 
-class _Owing(NamedTuple):
-    schedule: Schedule
-    owed: Owed
-    latest: Unmet
-
-
-class MissingFinder:
-    """Searches the schedules of some names for one caller, who must be allowed to see them."""
-
-    def __init__(self, state: State, viewer: Rights) -> None:
-        self._state = state
-        self._viewer = viewer
-        self._budget = StepBudget()
-
-    def has_any(self, jobs: Sequence[str]) -> Steps[bool]:
-        for owing in self._owing(jobs):
-            if owing is not None:
-                return True
+def missing_by_job(state: State, viewer: Rights) -> Steps[dict[str, tuple[MissingItems, MissingWork | None]]]:
+    """Of the definitions that have any. Names without one belong to Default."""
+    work = missing_work.MissingWork(state, viewer, StepBudget())
+    found = {}
+    of_default = NOTHING
+    time_of_default = None
+    for step in work.summaries():
+        if step is None:
             yield
-        return False
+            continue
+        job, summary = step
+        time = yield from _latest_time(work, job, summary)
+        if job == DEFAULT_DEFINITION or job not in state.queues:
+            job = DEFAULT_DEFINITION
+            summary = of_default = of_default.plus(summary)
+            time = time_of_default = _later(time, time_of_default)
+        if summary.total:
+            found[job] = _items(job, summary), _times(summary, time, viewer)
+    return found
 
-    def summary(self, jobs: Sequence[str]) -> Steps[MissingWork | None]:
-        newest: _Owing | None = None
-        schedules = 0
-        times = 0
-        is_counted = self._viewer.has_role
-        is_in_progress = True
-        for owing in self._owing(jobs):
-            if owing is None:
-                yield
-                continue
-            if newest is None or owing.latest.last_time > newest.latest.last_time:
-                newest = owing
-            count = owing.owed.missing_count if window_ms(self._state, owing.schedule) else 0
-            schedules += 1
-            times += count
-            is_counted = is_counted and count > 0
-            is_in_progress = is_in_progress and self._is_in_progress(owing, count)
-        if newest is None:
-            return None
-        return MissingWork(
-            job=newest.schedule.job,
-            schedule=schedule_id_text(newest.schedule.schedule),
-            scheduled_timestamp=newest.latest.last_time,
-            skipped=newest.latest.cause in MISSED - {Cause.UNLISTED},
-            schedules=schedules,
-            times=times if is_counted else None,
-            in_progress=is_in_progress,
-        )
 
-    def _is_in_progress(self, owing: _Owing, count: int) -> bool:
-        if count:
-            return owing.owed.count_in_progress() == count
-        return bool(owing.owed.runs_for(owing.latest.instant))
+def _latest_time(work: missing_work.MissingWork, job: str, summary: Summary) -> Steps[Item | None]:
+    """The summary names only a few items. The list is read only if none of those is a schedule's."""
+    latest = next((each for each in summary.latest if each.schedule), None)
+    for item in work.items(job) if latest is None and summary.schedules else ():
+        if item is None:
+            yield
+        elif item.schedule is not None and item.state is not ItemState.PAUSED:
+            latest = _later(item, latest)
+    return latest
 
-    def _owing(self, jobs: Sequence[str]) -> Iterator[_Owing | None]:
-        """The schedules with a missing time, and None at the end of each step."""
-        state = self._state
-        for job in jobs if state.owed.by_id else ():
-            for schedule in remaining_schedules(state, job):
-                owed = state.owed.by_id.get(schedule.schedule)
-                if owed is None or not owed.packed_unmet or schedule.is_paused:
-                    yield from self._budget.spend()
-                    continue
-                latest = owed.latest(self._causes(schedule))
-                if latest is not None:
-                    yield _Owing(schedule, owed, latest)
-                yield from self._budget.spend(_VISITS_PER_OWING_SCHEDULE + owed.entry_count // _ENTRIES_PER_VISIT)
 
-    def _causes(self, schedule: Schedule) -> frozenset[Cause]:
-        if not self._viewer.has_role:
-            return MISSED  # a failed run may be from a time when the job was private
-        return MISSING if window_ms(self._state, schedule) else _SKIPPED_OR_FAILED
+def _later(*items: Item | None) -> Item | None:
+    return max(filter(None, items), key=lambda each: each.instant or 0, default=None)
+
+
+def _items(job: str, summary: Summary) -> MissingItems:
+    newest = summary.newest
+    return MissingItems(
+        total=summary.total,
+        under_way=summary.under_way,
+        job=job if newest is None else newest.job,
+        timestamp=summary.since if newest is None else newest.at,
+        run=run_id_text(newest.run) if newest and newest.run and newest.cause is ItemCause.FAILED else None,
+    )
+
+
+def _times(summary: Summary, latest: Item | None, viewer: Rights) -> MissingWork | None:
+    if latest is None or latest.schedule is None or latest.instant is None:
+        return None
+    is_single_time = summary.of_schedules == 1 and latest.since == latest.instant
+    return MissingWork(
+        job=latest.job,
+        schedule=schedule_id_text(latest.schedule.schedule),
+        scheduled_timestamp=latest.instant,
+        skipped=latest.cause in (ItemCause.SKIPPED, ItemCause.UNKNOWN),
+        schedules=summary.schedules,
+        times=summary.of_schedules if viewer.has_role and (latest.has_own_time or is_single_time) else None,
+        in_progress=summary.next_chance == 0,
+    )

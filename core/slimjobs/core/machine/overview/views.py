@@ -18,7 +18,7 @@ from slimjobs.projections.views import Restriction, RunRow, ScheduleRow
 class JobOrder(enum.StrEnum):
     """Which jobs come first. Equal ones are in the order of their names."""
 
-    FAILING = "failing"  # overdue, with a missing time, or with a failed last run that is not dismissed
+    FAILING = "failing"  # overdue, or with missing work
     NAME = "name"
     FAILED = "failed"  # by the share of failures
     RUNNING = "running"
@@ -57,11 +57,11 @@ class RunOfJob(NamedTuple):
 class MissingWork(msgspec.Struct, frozen=True, rename="pascal"):
     """A job's scheduled times that were skipped or have failed, and that no success or dismissal has settled.
 
-    `ScheduledTimestamp` is the latest of them. It belongs to `Schedule`, and may be `Skipped`.
+    `ScheduledTimestamp` is the latest failed or skipped one. It belongs to `Schedule`, and may be `Skipped`.
     `Schedules` is how many schedules have such times. Paused ones are left out.
-    `Times` is their number. Without `CatchUpSeconds`, it is known only for the skips of a single schedule.
+    `Times` is their number. Without `CatchUpSeconds`, it is known only if it is one.
     `InProgress`: each schedule's latest one has an unfinished run. With `CatchUpSeconds`, all have or await one.
-    An external caller gets only skipped times, and no `Times`.
+    An external caller gets no `Times`.
     """
 
     job: str
@@ -71,6 +71,19 @@ class MissingWork(msgspec.Struct, frozen=True, rename="pascal"):
     schedules: int
     times: int | None
     in_progress: bool
+
+
+class MissingItems(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    """A job's missing work, as `GET /missing` lists it, but without that of paused schedules.
+
+    `Job`, `Timestamp` and `Run` are those of the newest item. `Run` is null unless that has a failed run.
+    """
+
+    total: int
+    under_way: int
+    job: str
+    timestamp: int
+    run: str | None
 
 
 class JobRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,6 +102,7 @@ class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     next_due: int | None
     marks: Sequence[Mark]
     """The coming times, and those that an edit has passed over."""
+    missing_items: MissingItems | None
     missing: MissingWork | None
     is_dismissed: bool
     """Its last run has failed, and an operator has dismissed that."""

@@ -17,7 +17,15 @@ import trio
 from msgspec.structs import asdict
 
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.machine.overview.views import JobOrder, JobRow, MissingWork, OverviewTotals, PageRequest, RunOfJob
+from slimjobs.core.machine.overview.views import (
+    JobOrder,
+    JobRow,
+    MissingItems,
+    MissingWork,
+    OverviewTotals,
+    PageRequest,
+    RunOfJob,
+)
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, JobPast
 from slimjobs.core.node.history.rendering import LastRunJson
 from slimjobs.core.node.memory.reservations import current_reservation
@@ -61,8 +69,8 @@ SORT: Final = parameters.one_of(
     "sort",
     list(JobOrder),
     "next",
-    "What comes first. `failing`, the default: jobs that are overdue or have `Missing` times, and those whose last run "
-    "has failed and is not `Dismissed`. `failed`: the highest share of failures in the period. `running`, `queued`: "
+    "What comes first. `failing`, the default: jobs that are overdue or have `MissingItems`. "
+    "`failed`: the highest share of failures in the period. `running`, `queued`: "
     "the most such runs. `ended`: the latest `LastRun`. `next`: the earliest `NextTimestamp`. Equal jobs are sorted "
     "by `name`.",
 )
@@ -94,6 +102,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     `Schedule` is present if there is exactly one. It is `Shortened`, and lacks its overrides.
     `NextTimestamp` is when the first of all schedules is due, except paused ones.
     `Lane` has at most 80 marks, by their start. Those of one kind merge if a sixtieth of the axis does not part them.
+    `MissingItems` is null if no work is missing. `Missing` describes only the scheduled times among them.
     `Dismissed`: `LastRun` has failed, and an operator has dismissed that, or has given up its time by deleting it.
     """
 
@@ -115,6 +124,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     unstarted: int
     missing: MissingWork | None
     dismissed: bool
+    missing_items: MissingItems | None
 
 
 @schema_name("Overview")
@@ -154,6 +164,7 @@ _EXAMPLE_JOB: Final = OverviewJobJson(
     unstarted=0,
     missing=None,
     dismissed=False,
+    missing_items=None,
 )
 _EXAMPLE: Final = OverviewJson(
     total=1,
@@ -278,6 +289,7 @@ def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> 
         lane=None if past is None else lane_of(axis, [*past.marks, *row.marks]),
         missing=row.missing,
         dismissed=row.is_dismissed,
+        missing_items=row.missing_items,
     )
 
 

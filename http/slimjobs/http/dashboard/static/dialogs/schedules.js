@@ -10,7 +10,6 @@ import { inputOf } from "../parts/parameters.js";
 import { perform, warn } from "../parts/toasts.js";
 import { button, runLink, scheduleLink, select } from "../parts/widgets.js";
 import { field, fieldRow, input, openDialog } from "./dialog.js";
-import { openScheduleDismissal } from "./dismissals.js";
 import { openEditSchedule, subjectOf } from "./edit-schedule.js";
 import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
 import { timesFields } from "./schedule-times.js";
@@ -77,7 +76,7 @@ function openRunNow(schedule) {
 }
 
 /** The buttons for one schedule. Only its source can remove a declared one. External callers act only on their own. */
-export function scheduleButtons(schedule, kind, offersDismissal = false) {
+export function scheduleButtons(schedule, kind) {
   const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
   if (!(isExternal() ? schedule.Owner === "(external)" : may("operate"))) return [];
   const path = `job-schedules/${job}/${id}`;
@@ -104,7 +103,6 @@ export function scheduleButtons(schedule, kind, offersDismissal = false) {
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${subject}` });
   return [
     named("Run now", () => openRunNow(schedule)),
-    may("operate") && offersDismissal && named("Dismiss", () => openScheduleDismissal(schedule)),
     may("operate") && named("Edit", edit),
     named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
     source === "Api" && named("Remove", remove),

@@ -5,14 +5,13 @@ import { openTriggerOf } from "../dialogs/trigger.js";
 import { causeText } from "../lib/causes.js";
 import { describeSchedule } from "../lib/cron.js";
 import { h, lazy } from "../lib/dom.js";
-import { MINUTE, SECOND, ZONE, count, duration, number } from "../lib/format.js";
+import { MINUTE, SECOND, ZONE, count, duration, number, shortTime } from "../lib/format.js";
 import { isExternal, may, mayUse } from "../lib/service.js";
-import { currentUrl, queryString, runUrl, runsUrl, scheduleUrl } from "../lib/urls.js";
+import { currentUrl, jobUrl, queryString, runUrl, runsUrl, scheduleUrl } from "../lib/urls.js";
 import { absence } from "./absence.js";
 import { withLinks } from "./description.js";
 import { MAX_SEARCH_LENGTH, ORDERS, PAGE_SIZE, choiceInUrl } from "./job-rows.js";
 import { DEFAULT_JOB, jobBadges } from "./jobs.js";
-import { missingOutcome, missingText } from "./missing-work.js";
 import { changeQuery, pageButtons } from "./paging.js";
 import { ACTIVE, WITHOUT_ATTEMPT } from "./runs.js";
 import {
@@ -129,24 +128,35 @@ function lastRunText(job) {
 }
 
 /**
- * Whether a missing time stands for the job. Only a later failure says more.
+ * "4 items are missing, 1 under way", or "the run for 02:15:00 is missing".
  *
  * @param {Job} job
  */
-function showsMissing({ Missing: missing, LastRun: run, Dismissed: isDismissed }) {
-  if (!missing) return false;
-  return run?.Status !== "Failed" || isDismissed || run.FinishTimestamp < missing.ScheduledTimestamp;
+function missingText({ MissingItems: { Total: total, UnderWay: underWay }, Missing: times }) {
+  const state = underWay === total ? "being run again" : "missing";
+  if (total === 1) return `${times ? `the run for ${shortTime(times.ScheduledTimestamp)}` : "1 item"} is ${state}`;
+  const part = underWay > 0 && underWay < total ? `, ${number(underWay)} under way` : "";
+  return `${count(total, "item")} are ${state}${part}`;
 }
 
-/** @param {Job} job */
+/**
+ * Only missing work makes a job red. A last run that has failed stands for that work while nothing newer is missing.
+ *
+ * @param {Job} job
+ */
 function lastRunCell(job) {
-  const { LastRun: run, Missing: missing } = job;
-  if (showsMissing(job)) return [h("div", null, missingOutcome(missing)), secondLine("", missingText(missing))];
+  const { LastRun: run, MissingItems: missing } = job;
+  const isUnderWay = missing && missing.UnderWay === missing.Total;
+  if (missing && (isUnderWay || !run || missing.Run !== run.Id)) {
+    const word = isUnderWay ? status("Under way", "busy") : status("Missing", "bad");
+    const outcome = h("div", null, link(jobUrl(missing.Job), word), " ", quiet(ago(missing.Timestamp)));
+    return [outcome, secondLine("", missingText(job))];
+  }
   // An external viewer does not see the runs from a time when the job was private.
   if (!run) return !isExternal() && quiet("None yet");
-  const hasOtherTimes = missing?.Times > 1 || missing?.Schedules > 1;
-  const text = joined([lastRunText(job), hasOtherTimes && missingText(missing)], "; ").join("");
-  const word = status(job.Dismissed ? "Dismissed" : run.Status);
+  const text = joined([lastRunText(job), missing?.Total > 1 && missingText(job)], "; ").join("");
+  const isHarmless = run.Status === "Failed" && !missing && mayUse("read"); // the role `trigger` gets no missing work
+  const word = status(job.Dismissed ? "Dismissed" : run.Status, isHarmless ? "neutral" : undefined);
   return [
     h("div", null, link(runUrl(run.Job, run.Id), word), " ", quiet(ago(run.FinishTimestamp))),
     tookLong(job) ? secondLine("waiting", [icon("warning"), text]) : secondLine("", text),

@@ -1,40 +1,183 @@
-// A job's state on the overview while a scheduled time is missing. An earlier or later success must not look healthy.
+// The card "Missing work" of a job or a schedule: one page of `GET /missing`, with what an operator can do about it.
 
-import { count, shortTime } from "../lib/format.js";
-import { scheduleUrl } from "../lib/urls.js";
-import { ago, link, quiet, status } from "./widgets.js";
+import { openItemDismissal, openJobDismissal, openScheduleDismissal } from "../dialogs/dismissals.js";
+import { askToRunAgain, runAllAgain } from "../dialogs/run-again.js";
+import { getNewJson } from "../lib/api.js";
+import { h, lazy } from "../lib/dom.js";
+import { count, number, shortTime } from "../lib/format.js";
+import { may, refresh } from "../lib/service.js";
+import { Source } from "../lib/source.js";
+import { runUrl } from "../lib/urls.js";
+import { inputOf } from "./parameters.js";
+import { pageButtons } from "./paging.js";
+import { button, buttons, card, joined, link, note, scheduleLink, status, table, time } from "./widgets.js";
 
 /**
- * @typedef {object} Missing as a job of `GET /jobs/overview` has it
+ * @typedef {object} Item
+ * @property {string} Id
  * @property {string} Job
- * @property {string} Schedule
- * @property {number} ScheduledTimestamp the latest missing time
- * @property {boolean} Skipped
- * @property {number} Schedules
- * @property {number | null} Times
- * @property {boolean} InProgress
+ * @property {string} Name the name under which it was triggered
+ * @property {"Missing" | "UnderWay" | "Paused"} State
+ * @property {string} Detail the cause in words
+ * @property {boolean} MayHaveRun
+ * @property {number} Timestamp
+ * @property {string | null} Run its last failed run
+ * @property {string | null} NextRun the unfinished run that does its work
+ * @property {string | null} Parent for a follow-up, the run before it
+ * @property {string | null} Schedule
+ * @property {string | null} Alias
+ * @property {number | null} ScheduledTimestamp
+ * @property {string | null} ScheduledDate
+ *
+ * @typedef {object} Counts
+ * @property {number} Total without the `Paused` ones
+ * @property {number} UnderWay
+ * @property {number} Paused
+ * @property {number} Unknown those that may have run before a restore
+ * @property {number} Counted those that are beyond the list's bounds, and have no item
+ * @property {boolean} HasNewerSuccess
+ *
+ * @typedef {Counts & {Items: Item[], Next: string | null}} List
+ * @typedef {string | undefined} Cursor
+ * @typedef {{Id: string, Alias?: string}} Schedule
  */
 
+const TITLE = "Missing work";
+const ONLY_COUNTED = "Such work cannot be run again from here. Check it, and then dismiss all.";
+const PAGE_SIZE = 10;
+const MAX_INPUT_CHARACTERS = 120;
+
+/** @type {(text: string, label: string, click: () => unknown) => HTMLElement} */
+const smallButton = (text, label, click) => button(text, click, /** @type {object} */ ({ kind: "small", label }));
+
+/** @param {Item} item */
+const inputOfItem = (item) => inputOf(/** @type {any} */ (item), MAX_INPUT_CHARACTERS);
+
+/** @param {Item} item */
+const timeOf = (item) => item.ScheduledTimestamp ?? item.Timestamp;
+
+/** @param {Item} item */
+const nameOf = (item) => joined([item.Alias ?? inputOfItem(item)?.textContent, shortTime(timeOf(item))], ", ").join("");
+
+/** @param {Item} item */
+function stateCell(item) {
+  if (item.State === "Paused") return status("Paused", "neutral");
+  if (item.State === "Missing") return item.MayHaveRun ? status("May have run", "waiting") : status("Missing", "bad");
+  const word = status("Under way", "busy");
+  return item.NextRun ? link(runUrl(null, item.NextRun), word) : word;
+}
+
+/** @param {Item} item */
+function causeCell(item) {
+  const run = item.Run ?? item.Parent;
+  return run ? link(runUrl(null, run), item.Detail) : item.Detail;
+}
+
+/** @param {Item} item */
+const ownerCell = (item) =>
+  joined([
+    item.Name !== item.Job && item.Name,
+    item.Schedule && scheduleLink(item.Job, item.Schedule, item.Alias ?? "Schedule"),
+    inputOfItem(item),
+  ]);
+
 /**
- * "Missing 6 h ago", which leads to the schedule. Its tooltip has the reason.
- *
- * @param {Missing} missing
+ * @param {Item} item
+ * @param {List} list
  */
-export function missingOutcome(missing) {
-  const word = status("Missing", missing.InProgress ? "waiting" : "bad");
-  const reason = missing.Skipped ? "No run at" : "No success for";
-  word.setAttribute("data-tip", `${reason} ${shortTime(missing.ScheduledTimestamp)}`);
-  return [link(scheduleUrl(missing.Job, missing.Schedule), word), " ", quiet(ago(missing.ScheduledTimestamp))];
+function itemButtons(item, list) {
+  const name = nameOf(item);
+  const risks = { Unknown: Number(item.MayHaveRun), HasNewerSuccess: list.HasNewerSuccess && !item.Schedule };
+  const counts = { Total: 1, UnderWay: 0, Paused: 0, Counted: 0, ...risks };
+  const runAgain = () => askToRunAgain({ job: item.Job, item: item.Id }, counts, `only this item: ${name}`);
+  return buttons(
+    item.State !== "UnderWay" && smallButton("Run again", `Run again: ${name}`, runAgain),
+    smallButton("Dismiss", `Dismiss: ${name}`, () => openItemDismissal(item, name)),
+  );
+}
+
+/** @param {List} list */
+function itemsTable(list) {
+  /** @type {(false | {title: string, kind: string, cell: (item: Item) => unknown})[]} */
+  const columns = [
+    { title: "State", kind: "lead", cell: stateCell },
+    { title: "Day", kind: "", cell: (item) => item.ScheduledDate },
+    { title: "Time", kind: "plain", cell: (item) => time(timeOf(item)) },
+    { title: "For", kind: "text plain", cell: ownerCell },
+    { title: "Cause", kind: "text plain wide", cell: causeCell },
+    may("operate") && { title: "Actions", kind: "controls", cell: (item) => itemButtons(item, list) },
+  ];
+  return table(columns, list.Items, (/** @type {Item} */ item) => item.Id, "", undefined);
 }
 
 /**
- * "4 times are missing", or "the run for 02:15:00 is missing".
- *
- * @param {Missing} missing
+ * @param {List} list
+ * @param {string} job
+ * @param {Schedule} [schedule]
  */
-export function missingText({ ScheduledTimestamp: at, Schedules: schedules, Times: times, InProgress: isInProgress }) {
-  const state = isInProgress ? "being made up" : "missing";
-  if (times !== null && times > 1) return `${count(times, "time")} are ${state}`;
-  if (schedules > 1) return `runs of ${count(schedules, "schedule")} are ${state}`;
-  return `the run for ${shortTime(at)} is ${state}`;
+function listButtons(list, job, schedule) {
+  const total = schedule ? list.Total + list.Paused : list.Total; // the job's buttons leave paused schedules alone
+  const ofSchedule = schedule && { Job: job, Schedule: schedule.Id, Alias: schedule.Alias };
+  const dismiss = () => (ofSchedule ? openScheduleDismissal(ofSchedule) : openJobDismissal(job));
+  const needsRun = total > list.UnderWay + list.Counted;
+  return buttons(
+    needsRun && smallButton("Run all again", "Run all again", () => runAllAgain(job, schedule?.Id)),
+    total > 0 && smallButton("Dismiss all", "Dismiss all", dismiss),
+  );
+}
+
+/** @param {List} list */
+const totals = ({ Total: total, UnderWay: underWay, Paused: paused }) =>
+  joined(
+    [count(total + paused, "item"), underWay && `${number(underWay)} under way`, paused && `${number(paused)} paused`],
+    ", ",
+  );
+
+/**
+ * The list's source, and a function that draws its card. The card is left out while nothing is missing.
+ *
+ * @param {string} job
+ * @param {string} [scheduleName] an id or an alias
+ */
+export function missingWork(job, scheduleName) {
+  /** @type {Cursor[]} That of each page up to the one that is wanted, since the node's cursors only lead on. */
+  let cursors = [undefined];
+
+  /** @returns {Promise<(List & {cursors: Cursor[]}) | null>} */
+  async function load() {
+    if (!may("read")) return null;
+    const asked = cursors;
+    const after = asked.at(-1);
+    /** @param {object} paging */
+    const read = (paging) => getNewJson("missing", { job, schedule: scheduleName, ...paging });
+    // Only the first page has the counts.
+    const [page, first = page] = await Promise.all([read({ limit: PAGE_SIZE, after }), after && read({ limit: 1 })]);
+    if (page.Items.length || !after) return { ...first, Items: page.Items, Next: page.Next, cursors: asked };
+    cursors = [undefined]; // the work of this page is done
+    return load();
+  }
+  const source = new Source(load);
+
+  /** @param {Schedule} [schedule] */
+  function draw(schedule) {
+    const list = source.value;
+    if (!list) return source.error && card(TITLE, null, note(`This list cannot be read: ${source.error.message}`));
+    if (!list.Total && !list.Paused) return null;
+    const current = list.cursors.length;
+    /** @param {number} page */
+    const open = (page) => {
+      cursors = [...list.cursors, list.Next ?? undefined].slice(0, page);
+      refresh();
+    };
+    const total = list.Total + list.Paused - list.Counted;
+    const page = { items: list.Items, parameter: "", current, size: PAGE_SIZE, total };
+    const counter = h("span", { class: "quiet job-count" }, totals(list));
+    return lazy(card(TITLE, [counter, may("operate") && listButtons(list, job, schedule)]), list, () => [
+      list.Items.length > 0 && itemsTable(list),
+      list.Counted > 0 && note(`Counted, but not listed: ${count(list.Counted, "item")}. ${ONLY_COUNTED}`),
+      pageButtons(page, "missing work", { open, hasNext: Boolean(list.Next) }),
+    ]);
+  }
+
+  return { source, draw };
 }

@@ -46,9 +46,10 @@ export function pageOf(all, size, parameter) {
  *
  * @param {Page<unknown>} page
  * @param {string} noun what the list has, in the plural
+ * @param {{open: (page: number) => void, hasNext: boolean}} [cursors] for a list that the node pages by cursors
  */
-export function pageButtons({ items, parameter, current, size, total }, noun) {
-  if (total <= size) return null;
+export function pageButtons({ items, parameter, current, size, total }, noun, cursors) {
+  if (total <= size && current === 1) return null;
   const skipped = (current - 1) * size;
   /** @type {(text: string, to: number, exists: boolean) => HTMLElement} */
   const step = (text, to, exists) => {
@@ -56,7 +57,8 @@ export function pageButtons({ items, parameter, current, size, total }, noun) {
     const click = (_, element) => {
       if (!exists) return;
       const list = element.closest("details, section");
-      changeQuery({ [parameter]: to > 1 ? to : null });
+      if (cursors) cursors.open(to);
+      else changeQuery({ [parameter]: to > 1 ? to : null });
       if (list && list.getBoundingClientRect().top < 0) list.scrollIntoView();
     };
     // A button that is really disabled would lose the focus.
@@ -67,6 +69,6 @@ export function pageButtons({ items, parameter, current, size, total }, noun) {
     { class: "pager", "aria-label": `Pages of ${noun}` },
     h("span", { class: "quiet" }, `${number(skipped + 1)} to ${number(skipped + items.length)} of ${number(total)}`),
     step("Previous", current - 1, current > 1),
-    step("Next", current + 1, skipped + size < total),
+    step("Next", current + 1, cursors?.hasNext ?? skipped + size < total),
   );
 }

@@ -124,12 +124,10 @@ function fireDetail(fire) {
   );
 }
 
-/** Of several skipped instants in one row, the button makes up for the last. */
-function makeUpButton(schedule, fire, fires) {
-  const instant = fire.Count > 1 ? fire.Until : fire.Instant;
-  if (!may("operate") || fires.some((other) => other.Id && other.Instant === instant)) return null;
-  const text = fire.Count > 1 ? "Make up last" : "Make up";
-  return button(text, () => runSchedule(schedule, instant), { kind: "small", label: `${text}: ${fullTime(instant)}` });
+function makeUpButton(schedule, { Instant: instant, Count: times }, fires) {
+  if (!may("operate") || times > 1 || fires.some((other) => other.Id && other.Instant === instant)) return null;
+  const options = { kind: "small", label: `Make up: ${fullTime(instant)}` };
+  return button("Make up", () => runSchedule(schedule, instant), options);
 }
 
 export const ledgerTable = ({ schedule, fires, errors }) =>

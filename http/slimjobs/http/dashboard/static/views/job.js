@@ -16,6 +16,7 @@ import { descriptionOf } from "../parts/description.js";
 import { withErrors } from "../parts/errors.js";
 import { jobStatistics } from "../parts/job-statistics.js";
 import { DEFAULT_JOB, canTrigger, describeLapse, describeRestriction, jobBadges } from "../parts/jobs.js";
+import { missingWork } from "../parts/missing-work.js";
 import { describePoolPause } from "../parts/pools.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { schedulesTable, withDueTimes } from "../parts/schedules.js";
@@ -112,6 +113,7 @@ export function jobView(query, name) {
   const statistics = jobStatistics(name, query);
   const runs = new Source(() => loadRuns(name));
   const outcome = new Source(() => loadOutcome(name));
+  const missing = missingWork(name);
   const schedules = new Source(() => loadSchedules(name), 4 * SECOND);
   const changes = new Source(() => getJson("changes", { job: name, limit: 8 }), 4 * SECOND);
 
@@ -146,6 +148,7 @@ export function jobView(query, name) {
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
       unstartedNotice(unstarted),
       summaryCard(job, schedules.value, runs.value, outcome),
+      missing.draw(),
       startersCard(state.value.StartedBy),
       schedules.value?.total ? cards : cards.toReversed(),
       runs.value?.length !== 0 && statistics.draw({ ...job, Unstarted: unstarted.total }, state.value.Pools),
@@ -156,6 +159,6 @@ export function jobView(query, name) {
     ];
   }
 
-  const awaited = [runs, outcome, schedules];
+  const awaited = [runs, outcome, schedules, missing.source];
   return { title: name, required: [state], awaited, optional: [...statistics.sources, changes], draw };
 }

@@ -9,12 +9,14 @@ import { SECOND, duration } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
 import { latestDueTimes } from "../parts/due-times.js";
+import { missingWork } from "../parts/missing-work.js";
 import { parameterValues } from "../parts/parameters.js";
 import { ledgerTable, loadInstants, nextList, scheduleBadge, sourceName } from "../parts/schedules.js";
 import { card, columns, command, facts, jobLink, link, note, pageHeader, quiet } from "../parts/widgets.js";
 
 export function scheduleView(_, job, id) {
   const source = new Source(async () => loadInstants(await getJson(`job-schedules/${job}/${id}`), 8));
+  const missing = missingWork(job, id);
   const runs = (filter) => link(runsUrl(filter), "All its runs");
 
   function draw() {
@@ -42,8 +44,9 @@ export function scheduleView(_, job, id) {
       pageHeader(
         [jobLink(job), quiet(" / "), schedule.Alias && `${schedule.Alias}: `, describeSchedule(schedule)],
         scheduleBadge(schedule),
-        scheduleButtons(schedule, undefined, fires.length > 0),
+        scheduleButtons(schedule),
       ),
+      missing.draw(schedule),
       columns(card("Settings", null, settings), card("Next runs", null, nextList(source.value))),
       card("Past runs", runs({ schedule: schedule.Id }), fires.length > 0 && strip, ledgerTable(source.value)),
     ];
@@ -53,6 +56,7 @@ export function scheduleView(_, job, id) {
     title: `Schedule of ${job}`,
     section: "Schedules",
     required: [source],
+    awaited: [missing.source],
     draw,
     drawMissing: () => note(runs({ job, schedule: id })),
   };

@@ -6,14 +6,14 @@ import { h, lazy } from "../lib/dom.js";
 import { MINUTE, SECOND, count } from "../lib/format.js";
 import { isExternal, mayUse, refresh } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { currentUrl, rememberUrl } from "../lib/urls.js";
+import { currentUrl, jobUrl, rememberUrl } from "../lib/urls.js";
 import { absence } from "../parts/absence.js";
 import { canTrigger } from "../parts/jobs.js";
 import { PAGE_SIZE, choiceFilter, filterForm, textFilter } from "../parts/lists.js";
 import { pageButtons } from "../parts/paging.js";
 import { schedulesTable } from "../parts/schedules.js";
 import { perform } from "../parts/toasts.js";
-import { button, jobLink, link, note, notice, pageHeader } from "../parts/widgets.js";
+import { button, link, note, notice, pageHeader } from "../parts/widgets.js";
 
 const MAX_PAGE = 1_000_000;
 const NO_MATCHES = { Total: 0, Schedules: [], Jobs: [], Owing: [] };
@@ -49,13 +49,13 @@ function filters(query, names) {
 }
 
 /** A job with only one such schedule needs no line. That schedule's row leads to its failed or skipped time. */
-const owingNotice = ({ Job: job, Count: schedules, MakeUpCommand: command }) =>
+const owingNotice = ({ Job: job, Count: schedules }) =>
   schedules > 1 &&
   notice(
     `owing ${job}`,
     "bad",
-    [jobLink(job), `: ${count(schedules, "schedule")} have missing times.`],
-    command && [" To make up for them: ", h("code", null, command)],
+    `${job}: ${count(schedules, "schedule")} have missing times. `,
+    link(jobUrl(job), "Open its missing work"),
   );
 
 export function schedulesView(query) {

@@ -74,7 +74,7 @@ its own values, even without a leader. On Kubernetes the pods carry the usual an
 
 - [pod-monitor.yaml](../../deploy/monitoring/pod-monitor.yaml) is for the Prometheus Operator.
 - [alerts.yaml](../../deploy/monitoring/alerts.yaml) has rules for alerts. If you write your own, alert when
-  `slimfaas_jobs_problems`, `slimfaas_jobs_faults` or `slimfaas_jobs_missing_times` is above 0. The last counts the items of
+  `slimfaas_jobs_problems`, `slimfaas_jobs_faults` or `slimfaas_jobs_missing_times` is above 0. The last counts
   [missing work](attention.md#missing-work), including failed runs.
 - [dashboard.json](../../deploy/monitoring/dashboard.json) is a dashboard for Grafana.
 

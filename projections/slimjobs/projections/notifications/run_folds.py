@@ -199,7 +199,8 @@ def _join_list(state: State, run: Run, failure: RunFailure) -> bool:
         failed_run_folds.note_failure(state, run, failure.run.run, failure.run.ended_at)
         return True
     unmet = state.owed.latest_unmet(failure.schedule)
-    if unmet is None or unmet.last_time < (failure.scheduled_at or 0):
+    is_settled = unmet is None or unmet.last_time < (failure.scheduled_at or 0)
+    if is_settled or state.schedules.by_id[failure.schedule].is_paused:
         return False
     failed_run_folds.note_failed_time(state, run)
-    return not state.schedules.by_id[failure.schedule].is_paused
+    return True

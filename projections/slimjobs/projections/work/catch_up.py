@@ -17,7 +17,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import islice
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -30,10 +29,7 @@ from slimjobs.projections.state import Run, State
 from slimjobs.projections.work import failed_run_folds, given_up_folds
 from slimjobs.projections.work.given_up import NamedWork
 from slimjobs.projections.work.owed import SURE_ENTRIES, Owed, SkipNotification
-from slimjobs.projections.work.unmet import MISSED, MISSING, Cause, Unlisted, Unmet, unpack
-
-LISTED_WITHOUT_KEY: Final = MISSED | {Cause.FAILED}
-"""Without the key, a time whose run was replaced is not missing. It is a fault only if it becomes late."""
+from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY, MISSING, Cause, Unlisted, Unmet, unpack
 
 
 def has_key(state: State, job: str) -> bool:

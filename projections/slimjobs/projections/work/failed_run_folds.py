@@ -40,7 +40,7 @@ from slimjobs.projections.work.failed_runs import (
 )
 from slimjobs.projections.work.given_up import NamedWork
 from slimjobs.projections.work.queries import owing_schedules
-from slimjobs.projections.work.unmet import Cause
+from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY, Cause
 
 MAX_EXAMINED: Final = 10
 """A failure looks at so many active and queued runs for one with its work. Others are noticed when they start."""
@@ -184,7 +184,8 @@ def note_follow_up(state: State, event: runs.FollowUpEvent) -> None:
 def note_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
     """`run` is the last run that was to do the work: the failed run, its next try, or a run that replaced it."""
     work = _work_of_run(state, run)
-    if any(owed.by_hand == run.run and owed.packed_unmet for _, owed in owing_schedules(state, run.job)):
+    owing = (owed for schedule, owed in owing_schedules(state, run.job) if not schedule.is_paused)
+    if any(owed.by_hand == run.run and owed.has(*LISTED_WITHOUT_KEY) for owed in owing):
         note_unlisted(state, failed, WorkOutcome.MERGED)  # it was to do the work of a schedule, which is still missing
         return
     entry = _entry(work, failed, failed_at, run.admission)._replace(may_have_run=run.reason == runs.RECOVERED)

@@ -23,12 +23,12 @@ from slimjobs.eventlog.events.schedules import ScheduleId, SkipReason, schedule_
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, queued_numbers
 from slimjobs.projections.work import unmet as entries
-from slimjobs.projections.work.catch_up import LISTED_WITHOUT_KEY, window_ms
+from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.failed_run_folds import OWN_TIME, is_unfinished, list_of, name_digest
 from slimjobs.projections.work.failed_runs import NO_RUN, Failed, FailedRuns, Field
 from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.refusals import awaits_make_up
-from slimjobs.projections.work.unmet import END_OF_TIME, MISSED, MISSING, Cause, Unmet
+from slimjobs.projections.work.unmet import END_OF_TIME, LISTED_WITHOUT_KEY, MISSED, MISSING, Cause, Unmet
 
 MAX_NAMED: Final = 3
 

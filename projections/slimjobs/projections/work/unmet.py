@@ -52,6 +52,9 @@ MISSED: Final = frozenset(
 MISSING: Final = frozenset(Cause) - {Cause.OVERLAP}
 """The causes for which somebody wants a run. Healthy schedules with `Forbid` have times with `OVERLAP`."""
 
+LISTED_WITHOUT_KEY: Final = MISSED | {Cause.FAILED}
+"""Without `CatchUpSeconds`, a time whose run was replaced is not missing. It is a fault only if it becomes late."""
+
 _CAUSES: Final = tuple(Cause)
 _GROUP_OF_CAUSE: Final = {each.value: (each is Cause.FAILED, each in MISSED) for each in Cause}
 """Sorts the causes into three groups for `first_and_last_of_groups`: failed, missed, and all others."""

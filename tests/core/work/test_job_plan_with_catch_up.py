@@ -1,5 +1,6 @@
 """The plan for a period gives no day a second success: after a move, a restore or new time zone data."""
 
+from datetime import date
 from functools import partial
 
 import pytest
@@ -82,3 +83,29 @@ def test_time_after_a_move_that_was_neither_fired_nor_skipped_needs_no_run(is_sk
     move = change("Changed", DUE - HOUR) | {"Fields": [{"Field": "Expression", "From": "0 7 * * *", "To": "0 6 * * *"}]}
     skips = [{"Schedule": "own", "Instant": DUE, "Until": DUE, "Reason": "NoLeader"}] if is_skipped else []
     assert open_times(plan([move], schedules=[WITH_KEY], skips=skips)) == expected
+
+
+def move(former, at):
+    return change("Changed", at) | {"Fields": [{"Field": "Expression", "From": former, "To": "-"}]}
+
+
+@pytest.mark.parametrize("make", [plan_job, plan_schedule])
+@pytest.mark.parametrize("keys", [{}, {"ConcurrencyPolicy": "Replace"}])
+@pytest.mark.parametrize(("status", "expected"), [("Succeeded", []), ("Failed", [DUE])])
+def test_time_that_a_move_has_left_out_needs_no_run_after_the_key_has_stopped_applying(make, keys, status, expected):
+    moved = schedule(Schedule="0 8 * * *", **keys)
+    planned = plan([move("0 6 * * *", DUE + HOUR)], [run(status=status)], [moved], make=make)
+    assert [each.planned.instant for each in planned.open_times if each.planned.needs_run] == expected
+
+
+def test_move_before_the_period_has_left_its_month_out_although_the_key_is_gone():
+    old = DUE - 20 * 24 * HOUR
+    done = run(ScheduledTimestamp=old, InQueueTimestamp=old, FinishTimestamp=old)
+    moved = schedule(Schedule="0 23 31 * *")
+    planned = plan([move("0 6 12 * *", old + HOUR)], [done], [moved], first=date(2029, 12, 31))
+    assert open_times(planned) == []
+
+
+def test_without_the_key_a_moved_day_needs_a_run_if_the_history_has_no_skips():
+    planned = plan([move("0 6 * * *", DUE + HOUR)], schedules=[schedule(Schedule="0 8 * * *")])
+    assert open_times(planned) == ["Missed"]

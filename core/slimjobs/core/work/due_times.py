@@ -134,16 +134,27 @@ class DueTimes:
         """The times of the schedule's other plans that count for the same day, week or month, or have a run."""
         for recurrence in self._recurrences:
             if recurrence != time.recurrence:
-                # With `CatchUpSeconds`, a run has done its day even if new bounds exclude its time.
-                timetable = timetable_of(recurrence) if self._schedule.catches_up else self._timetable(recurrence)
-                instant = counterpart(time.instant, timetable_of(time.recurrence), timetable)
+                # A run has done its day even if new bounds exclude its time.
+                instant = counterpart(time.instant, timetable_of(time.recurrence), timetable_of(recurrence))
                 other = None if instant is None else DueTime(instant, recurrence)
                 if other is not None and (self._has_run(other) or self._counts(other)):
                     yield other
 
+    def was_left_out(self, time: DueTime) -> bool:
+        """Whether the service has neither fired nor skipped this time, as after a move with `CatchUpSeconds`."""
+        if len(self._recurrences) == 1 or time.instant < self._complete_from:
+            return False
+        span = self._schedule.span_at(time.instant)
+        is_in_force = span.is_added and not span.is_paused and span.doubt is None and self.is_regular(time)
+        if not (is_in_force and self.is_past_without_run(time.instant)) or self._skip_reason(time.instant):
+            return False
+        # The key may have been removed since. But old histories lack skips, so the day must then have a known time.
+        others = (each.instant for each in self.counterparts(time))
+        return self._schedule.catches_up or any(each in self._with_runs or self._skip_reason(each) for each in others)
+
     def replacement(self, time: DueTime) -> DueTime:
         """The time that does the work of this one's day, week or month. It may be this one, or still to come."""
-        others = list(self.counterparts(time))
+        others = [each for each in self.counterparts(time) if not self.was_left_out(each)]
         if not others:
             return time
         return max(time, *others, key=self._wanted_since)

@@ -97,19 +97,19 @@ def plan_job(service: JobService, first: date, last: date, *, includes_unknown: 
     planner = _Planner(service, period, plan, keeps_successes=False, includes_unknown=includes_unknown)
     if not planner.listed:
         return plan
-    # With `CatchUpSeconds`, a move before the period can have left its week or month without a further time.
-    with_key = [each for each in planner.listed if each.catches_up and not each.present.is_paused]
-    plan.since = period.widened(_reach_days(filter(planner.can_read, with_key))).since
+    # A move before the period can have left its week or month without a further time, even if the key is gone now.
+    unpaused = [each for each in planner.listed if not each.present.is_paused]
+    plan.since = period.widened(_reach_days(filter(planner.can_read, unpaused))).since
     for schedule in planner.read_changes():
         try:
             plan.left_out[LeftOut.REMOVED_SCHEDULE] += any(times for _, times in period.by_span(schedule.spans[:1]))
         except (CronError, ZoneInfoNotFoundError):
             plan.left_out[LeftOut.REMOVED_SCHEDULE] += 1
     plan.left_out[LeftOut.PAUSED_SCHEDULE] = sum(each.present.is_paused for each in planner.listed)
-    schedules = [each for each in planner.listed if not each.present.is_paused and planner.can_read(each)]
+    schedules = list(filter(planner.can_read, unpaused))
     total = sum(len(times) for each in schedules for span, times in period.by_span(each.spans) if span.is_added)
     check_size(total, MAX_TIMES, "scheduled times")
-    plan.since = period.widened(_reach_days(each for each in schedules if each.is_moved_with_key)).since
+    plan.since = period.widened(_reach_days(each for each in schedules if each.is_moved)).since
     planner.read_runs(schedules)
     for schedule in schedules:
         due = planner.due_times(schedule)
@@ -256,7 +256,7 @@ class _Planner:
         newest = list(islice(rows, 1))
         self._plan.newest_run = newest[0]["Id"] if newest else None
         # After a move, a run from outside the period may have done the work of a time within it.
-        keeping_all = {each for each in schedules if self._keeps_successes or len(each.recurrences()) > 1}
+        keeping_all = {each for each in schedules if self._keeps_successes or each.is_moved}
         open_times = 0
         for schedule, run in runs_of_schedules(schedules, chain(newest, rows)):
             is_in_period = self._period.since <= run.instant <= self._period.until
@@ -272,7 +272,7 @@ class _Planner:
 
     def due_times(self, schedule: SchedulePast) -> DueTimes:
         with_runs = {*self.runs[schedule].successes, *self.runs[schedule].by_instant}
-        owed = self._owed(schedule.id) if schedule.is_moved_with_key else ()
+        owed = self._owed(schedule.id) if schedule.catches_up and schedule.is_moved else ()
         skip_reason = partial(self._reason_unless_owed, schedule)
         return DueTimes(schedule, with_runs, skip_reason, self._period.now, self._service.complete_from(), owed)
 
@@ -317,7 +317,7 @@ class _Planner:
             doubt = due.doubt(time)
             judged = self._open_time(schedule, time, None if doubt in ignoring else doubt)
             kept = self._kept_old_time(schedule, due, time)
-            if kept is None and self._was_left_out(schedule, due, time):
+            if kept is None and due.was_left_out(time):
                 self._plan.left_out[LeftOut.MOVED] += 1
                 continue
             replacement = kept or due.replacement(time)
@@ -329,14 +329,6 @@ class _Planner:
             if replacement not in selected and replacement.instant <= self._period.now:
                 selected.add(replacement)
                 waiting.append(replacement)
-
-    def _was_left_out(self, schedule: SchedulePast, due: DueTimes, time: DueTime) -> bool:
-        """Whether the service has neither fired nor skipped this time, which it does only after a move."""
-        span = schedule.span_at(time.instant)
-        is_in_force = span.is_added and not span.is_paused and span.doubt is None and due.is_regular(time)
-        if not (schedule.is_moved_with_key and is_in_force and due.is_past_without_run(time.instant)):
-            return False
-        return time.instant >= self._service.complete_from() and self._skip_reason(schedule, time.instant) is None
 
     def _kept_old_time(self, schedule: SchedulePast, due: DueTimes, time: DueTime) -> DueTime | None:
         """With `CatchUpSeconds`: the time of this one's day that has kept the day's other times from firing."""

@@ -50,6 +50,7 @@ def plan(
     now=LATER,
     owed=(),
     make=plan_job,
+    first=date(2030, 1, 1),
     last=1,
     skips=(),
 ):
@@ -57,11 +58,11 @@ def plan(
         now=lambda: now,
         schedules=lambda: schedules or [schedule()],
         listed_at=lambda: 10,
-        changes=lambda *_: changes,
-        runs=lambda *_: runs,
+        changes=lambda since, _: [each for each in changes if each["At"] >= since],
+        runs=lambda since, _: [each for each in runs if not 0 <= each["FinishTimestamp"] < since],
         complete_from=lambda: complete_from,
         restores=lambda: restores,
         skips=lambda *_: skips,
         fires=lambda _: {"Fires": [], "Owed": owed},
     )
-    return make(service, date(2030, 1, 1), date(2030, 1, last))
+    return make(service, first, date(2030, 1, last))

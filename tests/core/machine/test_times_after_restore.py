@@ -78,3 +78,9 @@ def test_node_that_has_loaded_a_snapshot_gives_the_last_room_to_the_same_schedul
     for state in states:
         apply_events(state, held)
     assert state_hash(states[0]) == state_hash(states[1])
+
+
+@pytest.mark.parametrize(("window", "is_recorded"), [(CATCHING_UP.catch_up_seconds, True), (None, False)])
+def test_recovery_is_recorded_as_a_restore_if_a_schedule_has_the_key(window, is_recorded):
+    scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=window))
+    assert (restored(scene, 17, hold_back_catch_up).schedules.restored is not None) is is_recorded

@@ -69,15 +69,23 @@ class PeriodicCustomers(DailyCustomers):
             self._advance(action(customer, host))
 
     def _is_deployed(self):
-        """A configuration that both removes one schedule and adds another would count as an edit."""
+        """A configuration that both removes one schedule and adds another can count as an edit."""
         in_force = {each: each.subscription.report for each in self._declared if each.subscription is not None}
         return in_force == {each: self._wanted[each] for each in self._declared if each in self._wanted}
 
     def _send(self, request, host=None):
         if request.customer.is_declared and request.action in ("set", "remove"):
+            self._keep_input_in_move(request.customer)
             self._declare()
         elif schedule_of(request.customer) is not None:
             yield from super()._send(request, host)
+
+    def _keep_input_in_move(self, customer):
+        """A declared schedule with another expression and other input would be another customer's."""
+        wanted = self._wanted.get(customer)
+        former = customer.subscription and customer.subscription.report
+        if wanted and former and wanted.times != former.times:
+            self._wanted[customer] = wanted._replace(arguments=former.arguments, has_format=former.has_format)
 
     def _declare(self):
         reports = {self._wanted[each]: each for each in self._declared if each in self._wanted}

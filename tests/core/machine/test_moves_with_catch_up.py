@@ -282,3 +282,24 @@ def test_what_if_reproduces_moves():
     scene.until(16, 12)
     scene.work_off()
     assert check_reproduced(list(enumerate(records_of(scene.world.disk.history.values()), 1))) == 2
+
+
+@pytest.mark.parametrize("former_job", [JOB, CATCHING_UP])
+def test_declared_schedule_with_other_times_and_other_input_is_no_move(former_job):
+    scene = CatchUpScene((), [daily()], job=former_job)
+    scene.until(15, 9.5)
+    scene.work_off()
+    scene.jobs = {"dump": CATCHING_UP}
+    scene.declare([daily("bolt", "0 10 * * *")])
+    scene.until(15, 12)
+    assert scene.queued_days() == [15, 15]
+
+
+def test_schedule_that_takes_the_place_of_another_does_not_take_its_missing_days():
+    scene = CatchUpScene((), [daily()])
+    scene.outage((at(17, 7) - scene.world.now.wall_ms) // 1000)
+    scene.declare([daily("bolt", "0 10 * * *")])
+    scene.until(17, 12)
+    scene.work_off()
+    assert scene.queued_days() == [17]
+    assert scene.gauge() == 2

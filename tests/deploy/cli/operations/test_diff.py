@@ -249,8 +249,8 @@ def test_roles_and_more_schedules_than_the_status_lists(file):
 
 @pytest.mark.slow
 def test_edit_of_schedules_with_catch_up_says_what_becomes_of_their_times():
-    def jobs(*hours, policy="Allow"):
-        schedules = [{"Schedule": f"0 {hour} * * *", "ConcurrencyPolicy": policy} for hour in hours]
+    def jobs(*hours, policy="Allow", **keys):
+        schedules = [{"Schedule": f"0 {hour} * * *", "ConcurrencyPolicy": policy, **keys} for hour in hours]
         job = {"Command": ["true"], "CatchUpSeconds": 604_800}
         return {"Configurations": {"report": job}, "Schedules": {"report": schedules}}
 
@@ -261,6 +261,7 @@ def test_edit_of_schedules_with_catch_up_says_what_becomes_of_their_times():
 
     stays = "no new schedule continues it, so any missing times stay a fault until you run: slimjobs dismiss report"
     assert notes(jobs(9, 10), jobs(11, 12, 13)) == [stays] * 2
+    assert notes(jobs(9), jobs(8, Args=["bolt"])) == [stays]
     assert notes(jobs(9, policy="Replace"), jobs()) == []
     assert notes(jobs(9), jobs(8)) == [
         "applied now, this passes over 2030-01-01T08:00:00+00:00, so that time runs at once"

@@ -19,7 +19,9 @@ _New = TypeVar("_New")
 _Id = TypeVar("_Id")
 
 
-def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> dict[_New, _Old]:
+def pair_schedules(
+    removed: Mapping[_Old, Plan], added: Mapping[_New, Plan], catches_up: Callable[[Plan], bool]
+) -> dict[_New, _Old]:
     """Map each added schedule that is an edit of a removed one to that removed schedule.
 
     Schedules are matched by the same times and input, then by the same input, then by the same times. If one removed
@@ -27,6 +29,9 @@ def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> 
     several, so that the run which is due next is not lost. Times that differ only in their bounds come next
     after equal ones, and then those that differ in their zone. At last, equally many schedules with the same input
     are paired in the order of their times.
+
+    A new schedule that `catches_up` must share its expression or its input with the old one. Otherwise it may be
+    another customer's, and must take over neither the missing times nor the days that are done.
     """
     pairs: dict[_New, _Old] = {}
     old, new = dict(removed), dict(added)
@@ -38,7 +43,6 @@ def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> 
         (lambda plan: plan.timing, False),
         (lambda plan: plan.recurrence, False),
         (lambda plan: plan.expression, False),
-        (lambda _: None, True),
     )
     for key, must_be_unique in likenesses:
         candidates = _grouped(old, key)
@@ -47,6 +51,8 @@ def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> 
                 for successor, predecessor in zip(successors, candidates[value], strict=False):
                     pairs[successor] = predecessor
                     del old[predecessor], new[successor]
+    if len(old) == len(new) == 1 and not any(map(catches_up, new.values())):
+        return pairs | dict(zip(new, old, strict=True))
     candidates = _grouped(old, _input)
     for value, successors in _grouped(new, _input).items() if old else ():
         if len(successors) == len(candidates[value]):

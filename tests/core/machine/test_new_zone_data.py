@@ -67,3 +67,15 @@ def test_time_that_was_missing_with_the_old_data_keeps_its_day_and_gets_one_run(
     scene.work_off()
     assert scene.queued_days() == [16, 15]
     assert scene.faults() == []
+
+
+@pytest.mark.parametrize(("old", "new"), [(0, 1), (1, 0)])
+@pytest.mark.parametrize("hour", [7.5, 8.5, 9.5, 11.5])
+def test_times_that_are_more_than_twice_the_shift_apart_get_one_run_each(set_offset, old, new, hour):
+    set_offset(old)
+    scene = subscribed("0 9,12 * * *")
+    scene.until(16, hour)
+    set_offset(new)
+    scene.outage(1)
+    scene.until(16, 23)
+    assert scene.queued_days() == [15, 15, 16, 16]

@@ -16,6 +16,7 @@ from slimjobs.core.node.history.offline import open_history
 from slimjobs.deploy.cli.sources.event_log import open_replayer
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.history.views import ChangeFilter, RunFilter
+from slimjobs.projections.work.catch_up import counts_every_time
 
 BACKUPS = Path(__file__).with_name("full_backups")
 DAY_MS = 86_400_000
@@ -62,3 +63,19 @@ def test_backup_is_restored_whole(file, days_later, keys, tmp_path, monkeypatch)
         ]
         assert (runs.start.at, history.output(parse_run_id(runs.value[-1].id)).value.output) == (0, b"it broke\n")
         assert len(history.changes(ChangeFilter(job="report"), 10).value) == 3
+
+
+@pytest.mark.dated
+def test_times_after_a_backup_of_level_10_may_have_run(tmp_path, monkeypatch):
+    file = Path(__file__).with_name("released") / "c00a661" / "full.backup"
+    now_ms = finished_at(file) + 400 * DAY_MS
+    monkeypatch.setattr(time, "time_ns", lambda: now_ms * 1_000_000)
+    with file.open("rb") as content:
+        restore_directory(BlockReader(content.read), tmp_path, "a")
+
+    log = open_replayer(tmp_path)
+    for _ in log:
+        pass
+    rows = [owed for schedule, owed in log.state.owed.by_id.items() if counts_every_time(log.state, schedule)]
+    assert rows
+    assert [each.unknown_count for each in rows] == [each.missing_count for each in rows]

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from slimjobs.eventlog.events.levels import OLDEST_LEVEL
+from slimjobs.eventlog.events.levels import EVENT_LEVEL, OLDEST_LEVEL
 from tests.compatibility.public_surface import run_command, single_node
 from tests.compatibility.releases import ARCHIVES, LAST_RELEASE, RELEASES, Archive, gate_marks
 from tests.support.builds import CURRENT, RELEASED_CODE, extract_release, patched
@@ -152,6 +152,16 @@ def test_recovery_raises_an_older_directory(tmp_path):
     first = next(event for event in events if event["Cause"] == "recover")
     assert (first["Type"], first["Level"]) == ("LevelRaised", OLDEST_LEVEL)
     assert json.loads(run_command("log", "verify", "--json", "--directory", directory).stdout)["Usable"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("settings", "levels"), [({}, [EVENT_LEVEL]), (HOLD, [])])
+def test_restore_raises_the_level_unless_it_is_held(tmp_path, settings, levels):
+    backup, directory = LAST_RELEASE.folder / "full.backup", tmp_path / "data"
+    run_command("cluster", "recover", "--from", backup, "--directory", directory, **settings)
+    events = map(json.loads, run_command("log", "cat", "--json", "--directory", directory).stdout.splitlines())
+    raised = [event for event in events if event["Type"] == "LevelRaised" and event["Cause"] == "recover"]
+    assert [event["Level"] for event in raised] == levels
 
 
 @pytest.mark.slow

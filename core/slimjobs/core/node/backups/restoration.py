@@ -16,7 +16,7 @@ from typing import Final
 from slimjobs.core.node.backups.blocks import Block, BlockKind, BlockReader, BrokenBackup, NewerBackup
 from slimjobs.core.node.backups.recovery import Recovered, opened_storage, recover_directory
 from slimjobs.core.node.history.offline import restore_history
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.levels import EVENT_LEVEL, OLDEST_LEVEL
 from slimjobs.eventlog.raft import Entry, HardState, Index
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.eventlog.storage.errors import OutOfSpace
@@ -34,18 +34,25 @@ class DirectoryNotEmpty(Exception):
     """The directory has data that a recovery would destroy. The message names some."""
 
 
-def restore_directory(backup: BlockReader, directory: Path, name: str, options: StorageOptions = DEFAULTS) -> Recovered:
+def restore_directory(
+    backup: BlockReader, directory: Path, name: str, options: StorageOptions = DEFAULTS, *, holds_level: bool = False
+) -> Recovered:
     """Restore a backup into an empty or missing directory, for the node `name` as the only member of a new cluster.
 
-    After an error it is empty or missing again. Raises `BrokenBackup`, `DirectoryNotEmpty`, `HistoryError`, `OSError`,
-    SQLite's errors and those of `recover_directory`.
+    Unless it `holds_level`, it raises the event level at once, as the node would at its start. The rules of an older
+    level would not record which times may have run.
+
+    After an error the directory is empty or missing again. Raises `BrokenBackup`, `DirectoryNotEmpty`, `HistoryError`,
+    `OSError`, SQLite's errors and those of `recover_directory`.
     """
     if backup.begin.level > EVENT_LEVEL:
         level = backup.begin.level
         raise NewerBackup(f"it has event level {level}, but this version supports only {EVENT_LEVEL}: use a later one")
     with _staged(directory) as files:
         _unpack(backup, files)
-        return recover_directory(files, options, name, is_backup=True)
+        return recover_directory(
+            files, options, name, is_backup=True, level=OLDEST_LEVEL if holds_level else EVENT_LEVEL
+        )
 
 
 @contextmanager

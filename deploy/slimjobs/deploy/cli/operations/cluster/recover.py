@@ -139,7 +139,13 @@ def _from_backup(settings: Settings, backup: Path) -> Recovered:
             nullcontext(sys.stdin.buffer) if str(backup) == "-" else backup.open("rb") as file,
             as_owner_of(settings.directory),
         ):
-            return restore_directory(BlockReader(file.read), settings.directory, settings.node_name, _options(settings))
+            return restore_directory(
+                BlockReader(file.read),
+                settings.directory,
+                settings.node_name,
+                _options(settings),
+                holds_level=settings.hold_event_level,
+            )
     except tuple(_RESTORE_EXIT_CODES) as error:
         code = _exit_code(error, _RESTORE_EXIT_CODES)
         reason = f"{error.filename}: {error.strerror}" if isinstance(error, OSError) and error.filename else error

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import PauseSchedule, RemoveSchedule, SetSchedule
 from slimjobs.core.decide.errors import OutcomeUnknown, Unavailable
+from slimjobs.core.machine.attention.missing_work import MissingWork
 from slimjobs.core.machine.requests.queries import ShowAttention, ShowGauges
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.actors import Actor, ActorKind
@@ -118,7 +119,7 @@ class Customers:
                 self._count_case("times outside the bounds")
 
     def look(self):
-        """Compare the faults and the gauge of `report` with the model, as soon as a node has responded."""
+        """Compare the list, the fault and the gauge of `report` with the model, as soon as a node has responded."""
         self._advance(self._look())
 
     def _look(self):
@@ -127,12 +128,16 @@ class Customers:
         gauges = yield from self._ask(ShowGauges(True))
         for row in () if gauges is None else gauges.definitions:
             if row.definition == JOB:
-                has_key = self.checker.waits.key_seconds(self._customers[-1]) is not None
                 self.gauge = row.missing_times
-                faults.check_gauge(JOB, row.missing_times, has_key=has_key)
+                faults.check_gauge(JOB, self.missing_items(), row.missing_times)
         attention = yield from self._ask(ShowAttention((), (), **ADMINISTRATOR.as_fields()))
         if attention is not None:
-            faults.check_entries(JOB, attention.entries)
+            faults.check_list(JOB, self.missing_items())
+            faults.check_entries(JOB, self.missing_items(), attention.entries)
+
+    def missing_items(self):
+        """As of the committed log."""
+        return list(filter(None, MissingWork(self._world.consistency.state, ADMINISTRATOR).items(JOB)))
 
     def _ask(self, query):
         """The leader's response. None if there is none, or if the log has grown meanwhile."""

@@ -12,8 +12,6 @@ MINUTE, HOUR, DAY = 60, 3600, 86_400
 HELD_BACK = 2 * DAY
 """A job's fault is held back if it returns within a day of its end, and then for at most a day."""
 MAX_LISTED = 10
-MAX_NAMED_SKIPS = 10
-"""So many skips of a job are named when they end. Those that have ended recently count towards this number."""
 MIN_DOUBLED = 10
 """So many failed triggered runs can bring the daily message forward."""
 LISTS = ("Began", "Ended", "Ongoing", "Notices")
@@ -60,8 +58,6 @@ class FaultReceiver:
         """The sum of `Failures`, by job."""
         self.has_missed = self._has_unknown_ends = False
         self._last_at = self._unknown_ends_at = -inf
-        self._further_skips = 0
-        """At most so many open faults are skips beyond `MAX_NAMED_SKIPS`."""
 
     @property
     def knows_all(self):
@@ -71,7 +67,6 @@ class FaultReceiver:
         """A message was given up, so anything may have begun or ended."""
         self.has_missed = self._has_unknown_ends = True
         self.unnamed, self.doubtful = inf, set(self.open)
-        self._further_skips = inf
 
     def forget_times(self):
         """The service's clock was reset, so later timestamps cannot be compared with earlier ones."""
@@ -91,7 +86,6 @@ class FaultReceiver:
         for entry in (each for name in LISTS for each in data[name]):
             self.failures[entry["Job"]] += entry["Failures"]
         broken += [*self._end(data, at), *self._continue(data, at), *self._begin(data, at)]
-        self._count_further_skips(data, at)
         return broken
 
     def _end(self, data, at):
@@ -106,28 +100,9 @@ class FaultReceiver:
         if counted <= 0:
             return
         self._has_unknown_ends = True
-        if len(data["Ended"]) == MAX_LISTED:
-            self.doubtful = set(self.open)
-            return
-        if counted > self._further_skips:
-            yield f"{counted} ends are not named, but at most {self._further_skips} skips are beyond a job's tenth"
-        self._further_skips = max(self._further_skips - counted, 0)
-        self.doubtful |= self._open_skips()
-
-    def _open_skips(self):
-        return {key for key, entry in self.open.items() if entry["Kind"] == "ScheduleSkipped"}
-
-    def _count_further_skips(self, data, at):
-        """Call it when `open` has the message's beginnings. One that was only counted may be such a skip too."""
-        counted = data["BeganCount"] - len(data["Began"])
-        self._further_skips += counted
-        has_earlier_gaps = self.unnamed > counted or at - self._unknown_ends_at < HELD_BACK
-        recent = self.open.keys() | {key for key, end in self.ended_at.items() if at - end < HELD_BACK}
-        began_by_job = Counter(each["Job"] for each in data["Began"] if each["Kind"] == "ScheduleSkipped")
-        for job, began in began_by_job.items():
-            most = inf if has_earlier_gaps else sum(key.startswith(f"ScheduleSkipped/{job}/") for key in recent)
-            self._further_skips += min(began, max(most - MAX_NAMED_SKIPS, 0))
-        self._further_skips = min(self._further_skips, len(self._open_skips()) + self.unnamed)
+        self.doubtful = set(self.open)
+        if len(data["Ended"]) < MAX_LISTED:
+            yield f"{counted} ends are not named"
 
     def _continue(self, data, at):
         listed, count = {each["Key"]: each for each in data["Ongoing"]}, data["OngoingCount"]

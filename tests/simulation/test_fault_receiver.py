@@ -4,7 +4,6 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.decide import commands
 from slimjobs.core.machine.alerts import known_faults
 from tests.core.machine.support.alert_scene import AlertScene
 from tests.core.machine.support.requests import records_of
@@ -56,21 +55,6 @@ def test_end_of_a_lone_failure_must_be_named():
     assert "1 ends are not named" in broken_rules(scene, [began, ended])[0]
 
 
-@pytest.mark.parametrize(("skips", "ends", "is_accepted"), [(10, 1, False), (12, 2, True), (12, 3, False)])
-@pytest.mark.parametrize("begin_together", [True, False])
-def test_only_ends_beyond_the_tenth_skip_may_be_counted(skips, ends, is_accepted, begin_together):
-    scene = AlertScene([plan(f"0 {1 + 3 * (number % 2)} * * *", str(number)) for number in range(skips)])
-    received = []
-    for hours in [5] if begin_together else [2, 3]:
-        scene.outage(hours * HOUR)
-        received += scene.wait(5 * MINUTE)
-    scene.send(commands.DismissJob("dump", True))
-    payloads = payloads_of(received + scene.wait(MINUTE))
-    assert broken_rules(scene, payloads) == []
-    payloads[-1]["data"] |= {"Ended": [], "EndedCount": ends, "OngoingCount": skips - ends}
-    assert (not broken_rules(scene, payloads)) == is_accepted
-
-
 def test_failure_of_the_rare_schedule_may_return_at_once():
     scene = AlertScene([plan("50 * * * *"), NIGHTLY])
     payloads = fail_and_recover(scene)
@@ -94,13 +78,10 @@ def test_failure_of_a_rare_follow_up_may_return_at_once():
     assert broken_rules(scene, [*payloads, returned]) == []
 
 
-def test_failure_of_the_hourly_schedule_returns_only_when_that_is_removed():
+def test_failure_of_the_hourly_schedule_is_held_back_beside_a_rare_one():
     scene = AlertScene([HOURLY, EVENING])
     payloads = fail_and_recover(scene) + fail_after(scene, minutes=5)
-    assert broken_rules(scene, payloads) == []
-    scene.declare([EVENING])
-    payloads += payloads_of(scene.wait(MINUTE))
-    assert len(payloads) == 3
+    assert len(payloads) == 2
     assert broken_rules(scene, payloads) == []
 
 

@@ -62,7 +62,7 @@ class CustomerChecker:
         self.declared = {}
         self.waits = WaitChecker(checked, count_case)
         self.catch_up = CatchUpChecker(self.waits, checked, count_case)
-        self.faults = FaultChecker(customers, self.catch_up, self._customer_of, checked)
+        self.faults = FaultChecker(customers, self.catch_up, self.by_schedule, checked)
         self.periods = PeriodJudge(checked, count_case)
         self._moves = MoveChecker(self.catch_up, checked)
         self._owners = {}
@@ -70,9 +70,6 @@ class CustomerChecker:
         self._left_behind = {}
         """For each removed job, the ids of its schedules that have not been set since."""
         self._checked, self._count_case = checked, count_case
-
-    def _customer_of(self, schedule_text):
-        return self.by_schedule.get(runs.parse_run_id(schedule_text))
 
     # The log ----------------------------------------------------------------------------------------------------------
 

@@ -4,7 +4,6 @@ That needs a scheduled failure for which waiting would not help. Take a job with
 
     the nightly run fails                               at once, since that schedule is not due within the hour
     the hourly run fails, or a triggered one            not at once
-    the hourly run fails, and its schedule is removed   at once, since no schedule starts the job within the hour
     the hourly run fails, with `CatchUpSeconds`         at once, since the next run does not replace it
 """
 

@@ -1,8 +1,9 @@
 """Works out from the facts and the attempts which work of a job is done, owed, queued or has failed."""
 
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
+from itertools import product
 from math import inf
 
 from tests.simulation.months.verdicts import SLACK, Piece
@@ -10,7 +11,7 @@ from tests.simulation.months.verdicts import SLACK, Piece
 TERMINATED = 143
 
 
-@dataclass
+@dataclass(eq=False)
 class Run:
     """The attempts of one run. `end` is infinite while one of them runs."""
 
@@ -33,6 +34,10 @@ class Run:
         return Piece(self.work, self.time)
 
 
+def work_of(attempt):
+    return next(iter(attempt.args), attempt.parameters.get("WORK"))
+
+
 def runs_of(attempts, until=inf):
     """The runs that have started, in that order, as they were at the time `until`."""
     runs = {}
@@ -40,7 +45,7 @@ def runs_of(attempts, until=inf):
         time, start = each.scheduled_at and each.scheduled_at.timestamp(), each.started_at.timestamp()
         if start > until:
             break
-        run = runs.setdefault(each.run_id, Run(each.run_id, each.job, next(iter(each.args), None), time, start))
+        run = runs.setdefault(each.run_id, Run(each.run_id, each.job, work_of(each), time, start))
         run.last_start, run.exit_code, run.attempts = start, each.exit_code, each.number
         run.end = each.finished_at.timestamp() if each.finished_at else inf
         if run.end > until:
@@ -64,37 +69,30 @@ class Ledger:
 
     def owed(self, schedule):
         """The schedule's due times that nothing has settled, oldest first."""
-        return self._unsettled(schedule, schedule.policy == "Forbid")
+        times = (time for time in schedule.times(self.now) if time > self.job.dismissed_at)
+        wanted = (time for time in times if (self.job.name, schedule.name, time) not in self.job.cancelled)
+        is_done = self._done_times(schedule)
+        return [time for time in wanted if not is_done(time)]
 
-    def perhaps_owed(self, schedule):
-        """Also the times during an outage that `Forbid` would have skipped anyway. The manual leaves those open."""
-        missed = (time for time in self._unsettled(schedule, False) if self.was_missed(schedule, time))
-        return sorted({*self.owed(schedule), *missed})
+    def _done_times(self, schedule):
+        """A test of whether a success has done a time. Under `Forbid`, it also does those that its run has blocked."""
 
-    def _unsettled(self, schedule, blocks):
-        done = min(self._done_until(schedule, each, blocks) for each in self.job.programs)
-        times = (time for time in schedule.times(self.now) if time > max(done, self.job.dismissed_at))
-        return [time for time in times if (self.job.name, schedule.name, time) not in self.job.cancelled]
-
-    def _done_until(self, schedule, program, blocks):
         def reach(run):
             if run.time is None:  # by hand
                 return run.start
-            return run.end if blocks and run.id not in self.facts.made_up_runs else run.time
+            return run.end if schedule.policy == "Forbid" and run.id not in self.facts.made_up_runs else run.time
 
-        runs = (run for run in self.runs_for(schedule) if run.succeeded and run.job == program.name)
-        return max(map(reach, runs), default=-inf)
+        runs = [run for run in self.runs_for(schedule) if run.succeeded]
+        if self.job.catches_up:
+            return {run.time for run in runs}.__contains__
+        by_program = ([run for run in runs if run.job == each.name] for each in self.job.programs)
+        until = min(max(map(reach, each), default=-inf) for each in by_program)
+        return lambda time: time <= until
 
-    def is_done(self, piece, name):
-        """Whether a success has done this work of the job, or of its member with this name."""
+    def is_done(self, piece):
         if piece.time is None:
             return any(run.work == piece.work for run in self.successes)
-        runs = [run for run in self.runs if run.piece == piece]
-        if any(run.id in self.facts.made_up_runs for run in runs) and runs[-1] in self.final_failures(name)[0]:
-            return False  # an operator has asked for this very time
-        schedule = self.schedule_of(piece)
-        programs = (each for each in self.job.programs if name in (each.name, self.job.name))
-        return all(self._done_until(schedule, each, schedule.policy == "Forbid") >= piece.time for each in programs)
+        return self._done_times(self.schedule_of(piece))(piece.time)
 
     def schedule_of(self, piece):
         return next((each for each in self.job.schedules if each.name == piece.work and piece.time), None)
@@ -109,21 +107,19 @@ class Ledger:
                 return max(schedule.times(outage.end)) > time or outage.end - time > schedule.starting_deadline
         return False
 
-    @property
-    def skipped(self):
-        """The pieces of work that an outage or `Forbid` has skipped."""
-        times = ((each, time) for each in self.schedules for time in each.times(self.now))
-        return {Piece(each.name, time) for each, time in times if self._was_skipped(each, time)}
-
     def not_hidden(self, schedule, owed):
         """A skip is hidden while a run that would settle it is under way."""
         runs, queued = self.runs_for(schedule), self.queued(schedule)
         under_way = max([*queued, *(run.time or run.start for run in runs if run.end == inf)], default=-inf)
         return [time for time in owed if time > under_way or not self._was_skipped(schedule, time)]
 
-    def _was_skipped(self, schedule, time):
+    def was_blocked(self, schedule, time):
+        """Whether `Forbid` skips this time."""
         runs = self.runs_for(schedule) if schedule.policy == "Forbid" else ()
-        return any(min(run.time or inf, run.start) < time < run.end for run in runs) or self.was_missed(schedule, time)
+        return any(min(run.time or inf, run.start) < time < run.end for run in runs)
+
+    def _was_skipped(self, schedule, time):
+        return self.was_blocked(schedule, time) or self.was_missed(schedule, time)
 
     def queued(self, schedule):
         """The times whose runs wait for a slot. With `Forbid` and `Replace`, a schedule has one unfinished run."""
@@ -152,32 +148,54 @@ class Ledger:
 
     def has_failed(self, run):
         """Whether its last attempt has failed, and neither a caller nor `Replace` has stopped it."""
-        if run.end == inf or run.succeeded or run.id in self.facts.cancelled_runs:
-            return False
+        return not (run.end == inf or run.succeeded or run.id in self.facts.cancelled_runs or self.was_replaced(run))
+
+    def was_replaced(self, run):
         replaces = any(each.name == run.work and each.policy == "Replace" for each in self.job.schedules)
         is_within_deadline = run.end - run.start < self.keys.get("ActiveDeadlineSeconds", inf) - SLACK
-        return not (run.exit_code == TERMINATED and replaces and is_within_deadline)
+        return run.exit_code == TERMINATED and replaces and is_within_deadline
 
-    def has_no_try_left(self, runs):
-        attempts = self.keys.get("BackoffLimit", 0) + 1
-        over = [run for run in runs if run.attempts == attempts or run.exit_code == TERMINATED]
-        tries = 1 + self.keys.get("Requeue", {}).get("Times", 0)
-        return len(over) == len(runs) >= tries and all(map(self.has_failed, runs))
+    @cached_property
+    def outcomes(self):
+        """Its runs that have ended. A group ends with its last item, and its retry has only those that have failed."""
+        ended = [run for run in self.runs if run.end < inf]
+        if not self.job.members:
+            return ended
+        groups, pending, failed = [], {}, {}
+        for run in sorted(ended, key=lambda each: each.end):
+            works = self.job.groups.get(run.work, [None])
+            piece = Piece(works[0], run.time)
+            if not pending.get(piece):
+                pending[piece] = failed.pop(piece, None) or set(product(self.job.names - {self.job.name}, works))
+            pending[piece].discard((run.job, run.work))
+            if not run.succeeded:
+                failed.setdefault(piece, set()).add((run.job, run.work))
+            if not pending[piece]:
+                groups.append(replace(run, job=self.job.name, work=piece.work, exit_code=int(piece in failed)))
+        return groups
 
-    def final_failures(self, name):
-        """The runs of one of its programs that have failed with no try left, and those that may count as such.
+    @cached_property
+    def final_failures(self):
+        """The runs that have failed with no try left, and those that may count as such.
 
-        The latter were stopped between two attempts, or their next try has not started.
+        The latter are between two attempts or were stopped there, or their next try has not started.
         """
+        if self.job.members:
+            failed = [run for run in self.outcomes if not run.succeeded]
+            wanted = [run for run in failed if (run.job, *run.piece) not in self.job.cancelled]
+            sure = [run for run in wanted if self.now - run.end > SLACK]
+            return sure, [run for run in wanted if run not in sure]
         tries = 1 + self.keys.get("Requeue", {}).get("Times", 0)
         failed_tries, latest, sure, unsure = Counter(), {}, [], []
-        for run in (each for each in self.runs if each.job == name):
+        for run in self.runs:
             if not self.has_failed(run):
-                del failed_tries[run.piece]
+                if run.end < inf:
+                    del failed_tries[run.piece]
             elif run.attempts <= self.keys.get("BackoffLimit", 0) and run.exit_code != TERMINATED and tries == 1:
                 unsure.append(run)
             else:
                 failed_tries[run.piece], latest[run.piece] = (failed_tries[run.piece] + 1) % tries, run
                 if not failed_tries[run.piece]:
                     sure.append(run)
-        return sure, unsure + [latest[piece] for piece in +failed_tries]
+        may_be_replaced = {each.name for each in self.schedules if each.policy == "Replace"}
+        return sure, unsure + [latest[piece] for piece in +failed_tries if piece.work in may_be_replaced]

@@ -4,9 +4,7 @@ A message may lag behind its fault. So a difference that the inspector sees star
 minutes, and it is a violation only if it outlasts the promised delay.
 """
 
-import re
 from collections import Counter, defaultdict
-from datetime import datetime
 from math import inf
 
 from tests.simulation.fault_receiver import MAX_LISTED, MIN_DOUBLED, FaultReceiver, described, time_of
@@ -15,7 +13,7 @@ from tests.simulation.months.judge import Judge
 from tests.simulation.months.ledger import runs_of
 from tests.simulation.months.outcomes import wrong_outcome
 from tests.simulation.months.silences import due_stops, may_have_notice, silence
-from tests.simulation.months.verdicts import SLACK, Fault
+from tests.simulation.months.verdicts import MISSING_KINDS, SLACK, Fault
 
 DELAY = 18 * MINUTE
 """A simulation looks at least every 15 minutes. A fault must then last a minute, and wait a minute for its message."""
@@ -85,6 +83,8 @@ class Recipient:
             self._violation(None, "empty message", described(payload))
         elif any(self._has_doubled(each, runs, at) for each in data["Ongoing"]):
             self.counts["doubled"] += 1
+        elif any(self._has_first_failure(each, runs, at) for each in data["Ongoing"]):
+            self.counts["after a quiet day"] += 1
         elif self._only_repeats(data, at):
             self._violation(None, "early reminder", described(payload))
         checks = {"Began": self._check_beginning, "Ended": self._check_end, "Notices": self._check_notice}
@@ -96,7 +96,7 @@ class Recipient:
                     (at, job and job.name, f"{label}: {entry['Key']}, {entry['Failures']} failures")
                 )
                 if entry["Kind"] == "Outage":
-                    self._check_outage(entry)
+                    self._check_outage(entry, at)
                 elif job is None:
                     self._violation(None, "false message", f"at {text(at)}: {entry}")
                 elif name in checks:
@@ -128,9 +128,17 @@ class Recipient:
         last = next((each for _, _, each in reversed(self._entries[job]) if each["Key"] == entry["Key"]), {})
         if job.triggers and entry["Failures"] >= max(2 * last.get("Failures", 0), MIN_DOUBLED):
             return True
-        found = Judge(self.world.facts, job, runs, at).findings["RunFailed"]
-        failing = {each.piece.work for each in found if each.piece and each.piece.time}
+        losses = Judge(self.world.facts, job, runs, at).missing.unpaused
+        failing = {loss.piece.work for loss in losses if loss.piece.time and loss.cause == "Failed"}
         return len(failing) >= entry.get("FailingSchedules", 0) >= max(2 * last.get("FailingSchedules", 0), 1)
+
+    def _has_first_failure(self, entry, runs, at):
+        """Whether an entry may bring the first new failure after a quiet day."""
+        job, facts = self._job_of(entry), self.world.facts
+        if job is None or entry["Kind"] not in MISSING_KINDS:
+            return False
+        first = Judge(facts, job, runs, at).missing.first_failures(DAY)
+        return any(at <= facts.after_outages(loss.at, DELAY) for loss in first)
 
     def _last_end(self, job, key=None):
         """The last time at which a message has ended, or may have ended, this fault or any fault of the job."""
@@ -146,9 +154,23 @@ class Recipient:
             return
         self._beginnings[entry["Key"]] = judge
         verdict = judge.verdict_on_work()
-        has_failed = entry["Kind"] == "RunFailed" and entry["Failures"] and any(map(judge.has_failed, judge.runs))
-        if not has_failed and (verdict.fault is Fault.FORBIDDEN or job.removed_at < at):
+        if entry["Kind"] in MISSING_KINDS:
+            yield from self._check_missing_work(entry, judge)
+        elif verdict.fault is Fault.FORBIDDEN or job.removed_at < at:
             yield "false message", verdict.reason
+
+    def _check_missing_work(self, entry, judge):
+        """A failure is sent even if its work has been done meanwhile."""
+        missing = judge.missing
+        since = self._last_end(judge.job, entry["Key"])
+        if any(loss.cause != "Skipped" and loss.at > since - SLACK for loss in missing.losses):
+            return
+        if not missing.unpaused:
+            yield "false message", "nothing is missing"
+        elif all(loss.cause == "Skipped" and judge.now < loss.piece.time + DAY for loss in missing.unpaused):
+            is_under_way = all(missing.states(losses) == {"UnderWay"} for losses in missing.items.values())
+            if is_under_way or judge.job.catches_up:
+                yield "false message", "the skipped times are under way"
 
     def _check_end(self, entry, judge):
         job, at_beginning = judge.job, self._beginnings.pop(entry["Key"], None)
@@ -159,16 +181,13 @@ class Recipient:
         if problem := wrong_outcome(entry, judge, at_beginning, self._last_end(job, entry["Key"])):
             yield "wrong outcome", problem
         is_last = not (self._open(job) or self.receiver.unnamed) and judge.now < job.removed_at
-        if at_beginning and is_last and (verdict := judge.verdict_on_work()).fault is Fault.REQUIRED:
-            yield "false end", verdict.reason
+        if at_beginning and is_last and judge.needs_alert:
+            yield "false end", judge.verdict_on_work().reason
 
-    def _check_outage(self, entry):
-        since, until = (datetime.fromisoformat(each).timestamp() for each in re.findall(r"\S+\+00:00", entry["Text"]))
-        outages = self.world.facts.outages
-        if not any(each.start - 1 <= since <= each.end for each in outages):
-            self._violation(None, "false notice", f"the service was up at its beginning: {entry}")
-        if not any(abs(until - each.end) < MINUTE for each in outages):
-            self._violation(None, "false notice", f"no outage has ended then: {entry}")
+    def _check_outage(self, entry, at):
+        facts = self.world.facts
+        if not any(each.end <= at <= facts.after_outages(each.end, DELAY) for each in facts.outages):
+            self._violation(None, "false notice", f"no outage has just ended: {entry}")
 
     def _check_notice(self, entry, judge):
         if not may_have_notice(judge, entry["Kind"]):
@@ -223,13 +242,13 @@ class Recipient:
             hold = HOUR if judge.now - self._last_end(job) < DAY + HOUR + DELAY else 0
             if hold and "RunFailed" in listed and job.schedules and (judge.running or judge.has_queue):
                 hold = 2 * HOUR
-            if judge.verdict_on_work().fault is Fault.REQUIRED:
+            if judge.needs_alert:
                 found["a required fault is not sent"] = hold
-            if listed - ({"RunFailed"} if "Requeue" in job.keys else set()):  # the list has tries that are not final
+            if listed - (set(MISSING_KINDS) if all(map(judge.missing.may_be_quiet, judge.missing.unpaused)) else set()):
                 found["a listed fault is not sent"] = hold
             if not all(each.is_planned for each in pauses):
                 found["a pause is not sent"] = HOUR
-        has_work = judge.running or judge.has_queue or any(map(judge.perhaps_owed, job.schedules))
+        has_work = judge.running or judge.has_queue or any(map(judge.owed, job.schedules))
         if known.keys() - receiver.doubtful and not (listed or pauses or has_work):
             if known == receiver.open and not receiver.unnamed and not any(each.is_fault for each in entries):
                 found["the last fault does not end"] = 0
@@ -246,28 +265,33 @@ class Recipient:
         if receiver.open or receiver.unnamed:
             self._violation(None, "faults never end", f"{sorted(receiver.open)} and {receiver.unnamed} more")
         runs = runs_of(world.simulation.attempts)
-        for name, job in self._jobs.items():
-            for rule, detail in self._check_failures(name, Judge(world.facts, job, runs, world.now)):
+        for job in dict.fromkeys(self._jobs.values()):
+            for rule, detail in self._check_failures(Judge(world.facts, job, runs, world.now)):
                 self._violation(job, rule, detail)
 
-    def _check_failures(self, name, judge):
-        job, facts = judge.job, judge.facts
-        if name == job.name and job.members:  # a group has no attempts
-            return
-        sure, unsure = judge.final_failures(name)
-        entries = [each for each in self._entries[job] if each[2]["Job"] == name]
+    def _check_failures(self, judge):
+        job, facts, entries = judge.job, judge.facts, self._entries[judge.job]
         cut_at = [at for each in ("Began", "Ended", "Ongoing") for at in self._cut_at[each] if at > job.since]
-        if (total := self.receiver.failures[name]) > len(sure) + len(unsure):
-            yield "too many failures", f"{name} has had {len(sure) + len(unsure)}, but the messages count {total}"
-        for number, end in enumerate(sorted(run.end for run in sure), 1):
-            is_first = number == 1 and not any(at < end for at, _, _ in entries)
-            due = facts.after_outages(end if is_first else end + DAY, DELAY)
+        drops = sum(loss.cause == "FollowUpDropped" for loss in judge.missing.losses)
+        most = sum(map(len, judge.final_failures)) + drops
+        if (total := sum(self.receiver.failures[name] for name in job.names)) > most:
+            yield "too many failures", f"it has had {most}, but the messages count {total}"
+        failures = [loss for loss in judge.missing.losses if loss.cause == "Failed" and loss.is_sure]
+        for number, loss in enumerate(failures, 1):
+            due = facts.after_outages(loss.at + DAY, DELAY)
             if any(at <= due for at in cut_at):
-                return
-            self.counts["first failures" if is_first else "further failures"] += 1
-            sent = (each for at, part, each in entries if at <= due and (part == "Began" or not is_first))
-            if sum(each["Failures"] for each in sent) < number:
-                yield "a failure is not sent", f"failure {number} of {name} at {text(end)} was due at {text(due)}"
+                break
+            self.counts["counted failures"] += 1
+            if sum(each["Failures"] for at, _, each in entries if at <= due) < number:
+                yield "a failure is not counted", f"failure {number}, {loss}, was due at {text(due)}"
+        for loss in judge.missing.first_failures(DAY + SLACK):
+            due = facts.after_outages(loss.at, DELAY)
+            ends = [*cut_at, *(at for at, name, _ in entries if name == "Ended")]
+            may_be_held_back = any(loss.at - DAY - DELAY < at < loss.at for at in ends)
+            if loss.is_sure and not may_be_held_back and not any(loss.at <= at <= due for at in cut_at):
+                self.counts["first failures"] += 1
+                if not any(loss.at - 1 <= at <= due and each["Kind"] == "RunFailed" for at, _, each in entries):
+                    yield "a first failure is not sent", f"{loss} was due at {text(due)}"
 
 
 def _repeated_keys(data):

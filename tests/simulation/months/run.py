@@ -2,13 +2,15 @@
 
 Each seed plays about 40 overlapping `stories` on the users' simulation: healthy work, mishaps and outages, over three
 or four months. The `judge` sees only the configuration, the callers' actions and the attempts, and shares no code with
-the service. It says whether a job must, may or must not have a fault. The `inspector` compares that with `/attention`,
-and runs the printed remedies, which must do the missing work. The `recipient` reads a webhook with `Faults`:
+the service. It works out the list of `missing` work, and says whether a job must, may or must not have a fault. The
+`inspector` compares that with `/attention`, `/missing` and the gauge, and repairs with `retry --missing`. The
+`recipient` reads a webhook with `Faults`. None of them reads a sentence of the service.
 
-- Stopped work is named within its own or its blocker's usual time plus 25 hours, and then daily (`silences`).
+- Missing work is named daily. So is stopped work, from its own or its blocker's usual time on (`silences`).
 - "Resolved" and "Closed" agree with the attempts (`outcomes`).
 - Work that succeeds within its usual time plus the grace is in no message (`lateness`).
-- A job's first failure is sent at once, and each further one is counted once, within a day.
+- The first new failure after a quiet day is sent at once, and each failure is counted once, within a day.
+- Skipped times that are under way begin no fault.
 - A five-minute job that fails one run in twenty causes at most four messages in any 24 hours. It plays alone.
 - Failures that grow are sent within hours, and steady ones cause at most four messages a day over a week (`urgency`).
   `--urgency` plays these cases instead of the stories.
@@ -56,8 +58,8 @@ def share(inspector, fault):
 def _summary(seed, inspector):
     days = (inspector.world.now - start_of(seed)) / DAY
     shares = ", ".join(f"{share(inspector, each):.1%} {each.value}" for each in Fault)
-    verdicts, remedies = inspector.verdicts.total(), inspector.remedies.total()
-    counts = f"{days:.0f} days, {remedies} remedies, {len(inspector.recipient.receiver.payloads)} messages"
+    verdicts = inspector.verdicts.total()
+    counts = f"{days:.0f} days, {len(inspector.recipient.receiver.payloads)} messages"
     counts += f" (at most {inspector.recipient.most_messages_a_day()} a day)"
     return f"seed {seed}: {counts}, {verdicts} verdicts on a fault: {shares}"
 

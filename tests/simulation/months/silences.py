@@ -37,7 +37,10 @@ def stops(judge):
                 yield Stop("hang" if judge.successes else "first hang", run.start, usual)
             for own, due in waiting:
                 yield Stop("blocked", max(due, run.start), max(usual, lateness.usual(own).upper))
-    for verdict in (each for found in judge.findings.values() for each in found if each.fault is Fault.REQUIRED):
+    for loss in judge.missing.unpaused:
+        if loss.is_sure:
+            yield Stop("missing", loss.at, 0, getattr(judge.schedule_of(loss.piece), "pauses", ()))
+    for verdict in (each for each in judge.findings["WorkLate"] if each.fault is Fault.REQUIRED):
         if verdict.piece and (schedule := judge.schedule_of(verdict.piece)) and not judge.has_queue:
             since = min((run.start for run in judge.runs if run.piece == verdict.piece), default=verdict.piece.time)
             yield Stop("undone", since, lateness.usual(schedule).upper + lateness.delay, lateness.pauses(schedule))
@@ -45,7 +48,7 @@ def stops(judge):
 
 def due_stops(judge):
     """The stops that a message must have named by now. An operator has accepted those before a dismissal."""
-    found = (each for each in stops(judge) if each.since > judge.job.dismissed_at)
+    found = (each for each in stops(judge) if each.since > judge.job.notices_dismissed_at or each.cause == "missing")
     return [each for each in found if judge.now > _deadline(judge, each, _after(each.pauses, each.since, each.usual))]
 
 
@@ -91,4 +94,4 @@ def may_have_notice(judge, kind):
         times = judge.lateness.possible_workers()
     else:
         times = (each.start + DAY for each in pauses.get(kind, ()) if judge.now in each)
-    return any(job.dismissed_at - SLACK < time < judge.now + SLACK for time in times)
+    return any(job.notices_dismissed_at - SLACK < time < judge.now + SLACK for time in times)

@@ -1,4 +1,4 @@
-"""Over simulated months, stopped work is a fault in time, healthy work never is, and the remedies do the work.
+"""Over simulated months, missing and stopped work is a fault in time, healthy work never is, and repairs do the work.
 
 `run` describes the method, and what is required of the messages of a webhook with `Faults`.
 """
@@ -33,20 +33,15 @@ def test_faults_and_remedies_agree_with_the_judge(seed):
 
 
 @pytest.mark.slow
-def test_seeds_have_every_mishap_and_remedy():
+def test_seeds_have_every_mishap_and_kind_of_item():
     inspectors = [inspected_once(seed) for seed in SEEDS]
     verdicts = sum((each.verdicts for each in inspectors), Counter())
     assert [each.__name__ for each in MISHAPS if not verdicts[job_name(each), Fault.REQUIRED]] == []
     assert [each.__name__ for each in (*HEALTHY, *MISHAPS) if not verdicts[job_name(each), Fault.FORBIDDEN]] == []
-    assert {remedy for each in inspectors for remedy in each.remedies} >= {
-        ("Closed", "retry"),
-        ("RunFailed", "show"),
-        ("ScheduleSkipped", "schedule run --for"),
-        ("WorkLate", "cancel"),
-        ("WorkLate", "retry"),
-        ("WorkLate", "schedule run --for"),
-    }
-    assert any(kind == "JobOverdue" for each in inspectors for kind, _ in each.remedies)
+    counts = sum((each.counts for each in inspectors), Counter())
+    causes = ("Failed", "Skipped", "FollowUpDropped")
+    expected = ["Missing", "UnderWay", "Paused", *causes, *product(["repaired"], causes)]
+    assert [each for each in expected if not counts[each]] == []
     assert max(share(each, Fault.ALLOWED) for each in inspectors) < 0.1, "the grey zone is too wide"
 
 
@@ -59,8 +54,8 @@ def test_seeds_have_every_kind_of_message():
         *product(("Began", "Ongoing", "Resolved"), kinds),
         *product(["Closed"], ("RunFailed", "WorkLate")),
         *product(["Notices"], ("WorkLate", "SchedulePaused")),
-        *product(["named"], ("pause", "planned pause", "hang", "first hang", "blocked", "undone")),
-        *("caught up", "first failures", "further failures", "doubled"),
+        *product(["named"], ("pause", "planned pause", "hang", "first hang", "blocked", "undone", "missing")),
+        *("caught up", "first failures", "counted failures", "doubled", "after a quiet day"),
     ]
     assert [each for each in expected if not counts[each]] == []
     assert counts["Began", "QueuePaused"] + counts["Began", "PoolPaused"] == len(SEEDS)
@@ -75,7 +70,7 @@ def test_seeds_have_every_kind_of_message():
 def test_flaky_job_causes_at_most_four_messages_a_day(seed):
     inspector = inspected_flaky_job(seed)
     assert list(inspector.violations.values()) == []
-    assert inspector.recipient.counts["further failures"] > 10
+    assert inspector.recipient.counts["counted failures"] > 10
 
 
 @pytest.mark.slow

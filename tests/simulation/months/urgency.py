@@ -96,7 +96,7 @@ def _further_schedules_fail(world, random, count):
     new = [run for run in _failures(world) if run.work != broken.name]
     start = min(run.end for run in new)
     entries, failed = _entries(world, start, start + HOUR), 1 + sum(run.end < start + HOUR for run in new)
-    if not any(run.id in each["Remedy"] for each in entries for run in new):
+    if not any(run.id == each.get("Id") for each in entries for run in new):
         yield f"no message within an hour names a schedule that began to fail at {text(start)}"
     if not failed / 2 < max((each.get("FailingSchedules", 0) for each in entries), default=0) <= failed:
         yield f"{failed} schedules fail, but the messages have {entries}"

@@ -6,6 +6,8 @@ from typing import NamedTuple
 from tests.simulation.months.facts import MINUTE
 
 SLACK = MINUTE
+MISSING_KINDS = ("RunFailed", "ScheduleSkipped")
+"""The kinds that a job's one fault for missing work can have."""
 
 
 class Fault(Enum):

@@ -1,21 +1,28 @@
 """Plays stories on a simulated service through REST and the command line, and records the facts."""
 
 import heapq
+import re
 import shlex
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import count
+from urllib.parse import urlencode
 
 from slimjobs.client import Client
 from slimjobs.testing import AttemptOutcome, Simulation
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.simulation.months.facts import DAY, Facts, Job, Span, text
 from tests.simulation.months.judge import Judge
-from tests.simulation.months.ledger import runs_of
+from tests.simulation.months.ledger import runs_of, work_of
 
+GAUGE = re.compile(r'\nslimfaas_jobs_missing_times{definition="(.+)"} (.+)')
 FOR_EVER = 1000 * DAY
 TOKENS = {"admin": "admin", "operator": "operate", "reader": "read"}
 WEBHOOKS = {"ops": {"Url": "http://127.0.0.1/unused", "Faults": True}}
+
+
+def _input(job, work):
+    return {"Parameters": {"WORK": work}} if "Parameters" in job.keys else {}
 
 
 class World:
@@ -97,9 +104,27 @@ class World:
         schedule.expression, schedule.since = expression, self.now
         self.reload()
 
+    def deploy(self, job, **keys):
+        self.note(job, f"gets {keys}")
+        job.keys = job.keys | keys
+        if "AnySuccessCounts" in keys:
+            job.any_success_counts_since = self.now
+        self.reload()
+
+    def refuse_follow_ups(self, job, is_refusing):
+        """A wrong deployment accepts no inherited value."""
+        self.deploy(job, Parameters={"WORK": {"Shown": True, **({"Enum": ["none"]} if is_refusing else {})}})
+        if is_refusing:
+            job.refusals.append(Span(self.now))
+        else:
+            job.refusals[-1].end = self.now
+
     def reload(self):
         jobs = self.facts.jobs
-        declared = {job.name: [each.declaration() for each in job.schedules if not each.is_strangers] for job in jobs}
+        declared = {
+            job.name: [each.declaration() | _input(job, each.name) for each in job.schedules if not each.is_strangers]
+            for job in jobs
+        }
         configuration = {
             "Configurations": {each.name: each.keys for job in jobs for each in (job, *job.members)},
             "Schedules": {name: each for name, each in declared.items() if each},
@@ -128,7 +153,7 @@ class World:
             self.behave(program, takes)
 
     def _outcome(self, attempt):
-        own, common = (attempt.job, next(iter(attempt.args), None)), (attempt.job, None)
+        own, common = (attempt.job, work_of(attempt)), (attempt.job, None)
         once = self._next_outcomes.pop(own, None) or self._next_outcomes.pop(common, None)
         outcome = (once or self._outcomes.get(own) or self._outcomes[common])()
         if outcome.takes == FOR_EVER:
@@ -144,10 +169,12 @@ class World:
         self.now += seconds
 
     def trigger(self, job, *, delay=0, items=0, work=None):
-        works = [work or f"piece-{next(self._numbers)}" for _ in range(items or 1)]
+        work = work or f"piece-{next(self._numbers)}"
+        works = [f"{work}-{number}" for number in range(items)] or [work]
         self.note(job, f"triggered: {works}, with a delay of {delay} s")
         job.triggers |= dict.fromkeys(works, self.now + delay)
-        keys = {"items": works} if items else {"args": works}
+        job.groups |= dict.fromkeys(works if items else (), works)
+        keys = {"items": works} if items else {"args": works, "parameters": _input(job, works[0]).get("Parameters")}
         if delay:
             keys["not_before"] = datetime.fromtimestamp(self.now + delay, UTC)
         return self.clients["admin"].trigger(job.name, **keys)
@@ -161,20 +188,44 @@ class World:
     def cancel(self, job, run_id, caller="operator"):
         self.note(job, f"the {caller} cancels {run_id}")
         self.clients[caller].cancel(run_id if caller == "operator" else f"{job.name}/{run_id}")
-        self.record_cancellation(job, run_id, caller)
-
-    def record_cancellation(self, job, run_id, caller="operator"):
         admin = self.clients["admin"]
         run = admin.get(run_id)
         items = [each.id for each in admin.runs(group=run.id)] if run.progress else []
         self.facts.cancelled_runs |= {run.id, *items}
         if caller == "operator":
             time_ms = run.raw.get("ScheduledTimestamp")
-            job.cancelled.add((run.job, next(iter(run.args), None), time_ms and time_ms / 1000))
+            job.cancelled[run.job, next(iter(run.args), None), time_ms and time_ms / 1000] = self.now
 
     def dismiss(self, job):
         self.command(job, f"slimjobs dismiss {job.name}")
-        job.dismissed_at = self.now
+        job.dismissals.append((self.now, None))
+        job.notices_dismissed_at = self.now
+
+    def dismiss_notices(self, job):
+        self.command(job, f"slimjobs dismiss --notices {job.name}")
+        job.notices_dismissed_at = self.now
+
+    def dismiss_work(self, job, work):
+        """Give up the item of one triggered piece of work."""
+        runs = {run.id for run in self.judge(job).runs if run.work == work}
+        for item in self.missing(job=job.name):
+            if item["Run"] in runs:
+                self.note(job, f"the item of {work} is dismissed")
+                self.clients["operator"].request("POST", "/missing/dismiss", {"Job": job.name, "Id": item["Id"]})
+                job.dismissals.append((self.now, work))
+
+    def missing(self, viewer="admin", **query):
+        page = self.clients[viewer].request("GET", f"/missing?{urlencode({**query, 'limit': 1000})}").body
+        assert len(page["Items"]) == page["Total"] + page["Paused"], page
+        return page["Items"]
+
+    def gauges(self):
+        """The number of missing items, by job."""
+        page = b"".join(self.clients["admin"].stream("/metrics")).decode()
+        return {name: float(value) for name, value in GAUGE.findall(page)}
+
+    def run_by_hand(self, job, schedule):
+        self.command(job, f"slimjobs schedule run {self._path(job, schedule).removeprefix('/job-schedules/')}")
 
     def pause_schedule(self, job, schedule, is_paused):
         self._pause(job, self._path(job, schedule), schedule.pauses, is_paused)

@@ -173,18 +173,13 @@ def is_owed(customer, due):
     return all(plan.includes(due.day) and not plan.is_paused for plan in customer.plans_since(due.at))
 
 
-def check_advice(customers, now, days):
-    """If several customers are owed a time, the advised days have all that is missing from a day before the oldest."""
-    missing = [(customer, due) for customer in customers for due in times_for_job(customer, now).required]
-    owed = [(customer, due) for customer, due in missing if is_owed(customer, due)]
-    if len({customer for customer, _ in owed}) < 2:
-        return
-    assert days is not None, "status advises no command"
-    oldest = min(due.at for _, due in owed)
-    for customer, due in missing:
-        if due.at > oldest - DAY:
-            covered = times_for_job(customer, now, *days).required
-            assert due in covered, f"the advice {days} omits {due} of {customer}"
+def times_for_list(customer, now):
+    """For `retry --missing`. The schedule is one item, whose work its latest missing time does."""
+    lacking = [due for due in customer.due_times(now) if customer.lacks(due)]
+    if customer.plan.is_paused or not lacking or any(at > lacking[-1].at for at in customer.successes):
+        return Selection()
+    latest = frozenset(lacking[-1:])
+    return Selection(latest) if is_owed(customer, lacking[-1]) else Selection(optional=frozenset(lacking))
 
 
 def check_runs(customer, since, before, after):

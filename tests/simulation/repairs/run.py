@@ -2,7 +2,8 @@
 
 Customers have a report twice a day, daily, weekly or monthly, by alias or declared. Runs fail, hang or are refused, or
 the service is down. Customers renew, move, change zones and pause: during the incident, before its repair, and while
-the command waits for room. An operator repairs a few schedules singly, and then runs the command that `status` prints.
+the command waits for room. An operator makes up periods of a few schedules, runs `retry --missing`,
+and makes up the incident's days for the whole job.
 
 The `judge` says which times each command must run. No command may call a time unknown.
 
@@ -11,10 +12,9 @@ Reports are due on the hour, and everything else happens between two hours.
 
 import argparse
 import json
-import re
 import sys
 from collections import Counter
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from random import Random
 
 from tests.simulation.repairs import judge
@@ -56,20 +56,22 @@ class Repairs:
             for _ in range(INCIDENTS):
                 self._live(random.randint(1, 40), edits=3)
                 self._repair_schedule(random.choice(self._customers))
+                first_day = self._day(-1, 0)
                 self._incident()
                 self._live(random.randint(1, 12), edits=CUSTOMERS)
                 for customer in random.sample(self._customers, 2):
                     self._repair_schedule(customer)
-                self._follow_advice()
+                self._repair_by_list()
+                self._repair_period(JOB, (first_day, self._day(1, 1)), judge.times_for_job, "JOB")
             self._finish()
 
     def _finish(self):
-        """A last command gets what the advice need not have: times of paused customers, and long settled ones."""
+        """A last command gets the times of paused customers, and those before the incidents."""
         self._live(self._random.randint(1, 100), edits=0)
         for customer in self._customers:
             self._service.set_plan(customer, customer.plan._replace(is_paused=False))
         days = (self._start - DAY).date(), (self._simulation.now + DAY).date()
-        self._repair(JOB, days, judge.times_for_job, "the last command")
+        self._repair_period(JOB, days, judge.times_for_job, "the last command")
         for customer in self._customers:
             judge.check_all_done(customer, self._simulation.now)
 
@@ -131,7 +133,7 @@ class Repairs:
         self._live(hours, edits=CUSTOMERS)
         if self._random.random() < 0.4:
             self.cases["repairs that fail"] += 1
-            self._follow_advice()
+            self._repair_by_list()
 
     def _wrong_addresses(self, hours):
         """One reload corrects all declared schedules."""
@@ -156,26 +158,25 @@ class Repairs:
             return judge.times_for_schedule(customer, *when) if customer is chosen else judge.Selection()
 
         days = sorted([self._day(-5, -1), self._day(-2, 1)])
-        self._repair(f"{JOB}/{self._service.schedule_id(chosen)}", days, select, "JOB/ID")
+        self._repair_period(f"{JOB}/{self._service.schedule_id(chosen)}", days, select, "JOB/ID")
 
-    def _follow_advice(self):
-        self._service.read_ledger()
-        status = self._service.command("status", self._random.choice(list(TOKENS)))
-        advice = re.search(rf"slimjobs schedule run --from (\S+) --to (\S+) {JOB}$", status.stderr, re.MULTILINE)
-        days = advice and tuple(map(date.fromisoformat, advice.groups()))
-        judge.check_advice(self._customers, self._simulation.now, days)
-        if days:
-            self._count_unadvised(days)
-            self._service.deploy(self._random.choice([{}, SHORT_QUEUE]))
-            self._repair(JOB, days, judge.times_for_job, "the advice")
-            self._service.deploy({})
+    def _repair_by_list(self):
+        self._repair(f"retry --missing {JOB} --yes", judge.times_for_list, "the list")
 
-    def _repair(self, target, days, select, name):
+    def _repair_period(self, target, days, select, name):
+        line = f"schedule run --from {days[0]} --to {days[1]} {target} --yes --json"
+        done = self._repair(line, lambda customer, now: select(customer, now, *days), name)
+        states = {json.loads(row)["State"] for row in done.stdout.splitlines()}
+        self.cases.update(f"commands that list {state}" for state in states)
+        assert "Unknown" not in states, f"slimjobs {line} calls a time unknown"
+
+    def _repair(self, line, select, name):
         """Run one command, and compare its runs with the times that `select` gives for each customer."""
+        self._service.deploy(self._random.choice([{}, SHORT_QUEUE]))
         service = self._service
         service.read_ledger()
         now = self._simulation.now
-        before = {customer: select(customer, now, *days) for customer in self._customers}
+        before = {customer: select(customer, now) for customer in self._customers}
         self._count(before, name)
         editing = self._random.sample(self._customers, 4)
 
@@ -187,34 +188,27 @@ class Repairs:
                 self.cases["edits while the command waits"] += 1
 
         role = self._random.choice(list(TOKENS))
-        line = f"schedule run --from {days[0]} --to {days[1]} {target} --yes --json"
         done = service.command(line, role, wait)
-        after = {customer: select(customer, now, *days) for customer in self._customers}
+        after = {customer: select(customer, now) for customer in self._customers}
         self._simulation.advance(2 * MINUTE)
         service.read_ledger()
-        states = {json.loads(row)["State"] for row in done.stdout.splitlines()}
-        self.cases.update([f"commands as {role}", *(f"commands that list {state}" for state in states)])
+        self.cases[f"commands as {role}"] += 1
         try:
             for customer in self._customers:
                 judge.check_runs(customer, now, before[customer], after[customer])
-            assert "Unknown" not in states, "a time is unknown"
             assert done.returncode == 0, f"the command exits with {done.returncode}"
         except AssertionError as error:
             error.add_note(f"at {now}, as {role}: slimjobs {line}\n{done.stderr}")
             raise
-
-    def _count_unadvised(self, days):
-        now = self._simulation.now
-        for customer in self._customers:
-            left = judge.times_for_job(customer, now).required - judge.times_for_job(customer, now, *days).required
-            self.cases["times too old for the advice"] += len(left)
+        service.deploy({})
+        return done
 
     def _count(self, chosen, name):
         now = self._simulation.now
         for customer, selection in chosen.items():
             last_of = {due.period: due for due in customer.due_times(now + judge.LONGEST_PERIOD)}
             for due in customer.due_times(now):
-                if name == "the advice" and customer.lacks(due) and last_of[due.period] != due:
+                if name == "JOB" and customer.lacks(due) and last_of[due.period] != due:
                     self.cases[f"times replaced within their {due.period[0]}"] += 1
             kind = "declared times" if customer.is_declared else "times"
             for due in selection.required:

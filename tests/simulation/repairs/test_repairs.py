@@ -11,7 +11,7 @@ EDITED = ("expression", "zone", "last_day", "address")
 CASES = {
     *("outage", "failures", "refusals", "hanging runs", "wrong addresses"),
     *("groups", "requeues", "repairs that fail", "edits while the command waits"),
-    *("times for JOB/ID", "commands as admin", "commands as operate"),
+    *("times for JOB", "times for JOB/ID", "commands as admin", "commands as operate"),
     *(f"commands that list {state}" for state in ("Missed", "Failed", "Cancelled")),
     *(f"{kind} with a former {key}" for kind in ("times", "declared times") for key in EDITED),
     *(f"times replaced within their {period}" for period in ("day", "week", "month")),
@@ -30,7 +30,7 @@ def cases_of(seed):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_due_day_is_done_once_with_its_date(seed):
-    assert cases_of(seed)["times for the advice"] > 0
+    assert cases_of(seed)["times for the list"] > 0
 
 
 def test_seeds_reach_their_cases():

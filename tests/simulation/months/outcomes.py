@@ -21,7 +21,7 @@ def wrong_outcome(entry, judge, at_beginning, last_end):
             return f"no success has done {undone}"
         has_success = any(run.end >= since for run in judge.successes)
         return "no run has succeeded" if entry["Kind"] == "JobOverdue" and at_beginning and not has_success else None
-    if possible and not undone and all(piece.time for piece in possible) and not _may_have_ended(judge, since):
+    if possible and not undone and all(piece.time for piece in possible) and not _may_be_closed(judge, since):
         return f"successes have done {possible}"
     return None if entry["Remedy"] or judge.job.removed_at <= judge.now else "it has no command"
 
@@ -44,10 +44,10 @@ def _wrong_end_of_missing_work(entry, judge, at_beginning, last_end):
     return "it has no command" if can_run and not entry["Remedy"] else None
 
 
-def _may_have_ended(judge, since):
-    """Whether something other than a success may have ended the fault."""
+def _may_be_closed(judge, since):
+    """Whether something other than a success may have ended the fault. Missing work closes it too."""
     job = judge.job
     pauses = (span for each in job.schedules for span in each.pauses)
     was_cancelled = any(run.id in judge.facts.cancelled_runs and run.end >= since for run in judge.runs)
     was_dropped = job.dismissed_at >= since or job.removed_at <= judge.now
-    return was_cancelled or was_dropped or any(each.end >= since for each in pauses)
+    return was_cancelled or was_dropped or judge.missing.items or any(each.end >= since for each in pauses)

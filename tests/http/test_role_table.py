@@ -39,7 +39,11 @@ ROLES_OF = {name: {*roles.split(), "admin"} for roles, names in ALLOWED.items() 
 
 
 def jobs_of(route):
-    if JOB in route.parameters or RUN in route.parameters or route.name in ("triggerRuns", "retryMissing"):
+    if (
+        JOB in route.parameters
+        or RUN in route.parameters
+        or route.name in ("triggerRuns", "retryMissing", "dismissItem")
+    ):
         return INSIDE, *OUTSIDE
     return (None, INSIDE, *OUTSIDE) if has_job_filter(route) else (None,)
 

@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.definitions import Overrides, Requeue
 from slimjobs.eventlog.events.runs import run_id_text
-from slimjobs.eventlog.events.schedules import OpenFailure
 from slimjobs.projections.work.outcomes import NAMES_KEPT
 from tests.core.machine.support.alert_scene import AlertScene, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, Scene
@@ -42,7 +41,7 @@ def test_fault_and_alert_last_until_every_name_is_dismissed(order, by_run):
     [message] = scene.wait(MINUTE)
     [ended] = message.data["Ended"]
     assert ended["Outcome"] == "Closed"
-    assert ended["Text"].endswith("it was dismissed, and its work was not done")
+    assert ended["Text"].count(": dismissed") == 3
 
 
 def test_later_messages_advise_only_the_work_of_the_other_names():
@@ -50,12 +49,8 @@ def test_later_messages_advise_only_the_work_of_the_other_names():
     scene.wait(MINUTE)
     dismiss(scene, "index")
     [reminder] = scene.wait(DAY)
-    assert f"slimjobs retry thumbs/{run_id_text(failed['thumbs'])}" in reminder.message.text
+    assert run_id_text(failed["thumbs"]) in reminder.message.text
     assert run_id_text(failed["index"]) not in reminder.message.text
-    scene.succeed_once("mail")
-    [ended] = scene.wait(MINUTE)[0].data["Ended"]
-    assert ended["Text"].endswith("another run has succeeded, and its work was not done")
-    assert ended["Remedy"] == f"slimjobs retry thumbs/{run_id_text(failed['thumbs'])}"
 
 
 def test_name_that_fails_often_hides_no_other():
@@ -70,13 +65,14 @@ def test_dismissal_of_default_covers_all_names():
     assert reported(scene) == []
 
 
-def test_failure_before_a_success_does_not_come_back_but_its_name_can_be_dismissed():
-    scene, _ = with_failures("thumbs")
+def test_failure_before_another_names_success_stays_until_its_name_is_dismissed():
+    scene, failed = with_failures("thumbs")
     scene.succeed_once("mail")
     scene.fail_once("index")
     dismiss(scene, "index")
-    assert reported(scene) == []
+    assert reported(scene) == [run_id_text(failed["thumbs"])]
     dismiss(scene, "thumbs")
+    assert reported(scene) == []
     assert scene.state.health.of("default").failing == ()
 
 
@@ -90,14 +86,13 @@ def test_success_of_an_older_run_hides_no_failure():
     assert reported(scene) == [run_id_text(thumbs)]
 
 
-def test_earlier_failure_of_a_hidden_name_takes_the_place_of_its_dismissed_run():
-    scene, failed = with_failures("thumbs")
-    earlier = OpenFailure(run_id_text(failed["thumbs"]), scene.state.at)
-    later = scene.fail_once("thumbs")
-    scene.fail_once("index")
-    scene.send(commands.DismissRun("thumbs", later, internal=True, last_failure=earlier))
-    dismiss(scene, "index")
-    assert reported(scene) == [earlier.run_id]
+def test_name_that_only_the_list_remembers_can_be_dismissed():
+    scene, _ = with_failures("thumbs")
+    for number in range(3):
+        scene.succeed(scene.trigger(job=f"name-{number}"))
+    scene.state.health.put("default", replace(scene.state.health.of("default"), failing=()))
+    dismiss(scene, "thumbs")
+    assert reported(scene) == []
 
 
 def test_failed_try_does_not_come_back_after_its_next_try_was_cancelled():

@@ -27,7 +27,7 @@ def test_only_the_running_make_up_and_other_work_go_on():
     scene.work_off()
     assert len(events(scene, RunSucceeded)) == 1 + 1 + 2
     assert scene.faults() == []
-    assert {outcome for outcome, _ in scene.ends()} == {"Closed"}
+    assert scene.ends() == []  # times that the leader makes up had raised no alert
 
 
 def test_what_if_reproduces_the_cancellations():

@@ -13,8 +13,6 @@ from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene,
 from tests.core.machine.support.subscriptions import ACME
 from tests.core.machine.support.work_scene import JOB
 
-DISMISSED = [("Closed", "it was dismissed, and its work was not done")]
-
 
 def dismiss_schedule(customer, **fields):
     return commands.DismissSchedule("dump", id_of_alias("dump", customer), internal=True, **fields)
@@ -34,7 +32,9 @@ def test_alert_is_closed_when_the_last_failing_customer_is_dismissed(job, by_run
         assert scene.ends() == []
         assert scene.state.health.of("dump").failing == ("dump",)
         scene.send(commands.DismissRun("dump", run, internal=True) if by_run else dismiss_schedule(customer))
-    assert scene.ends() == DISMISSED
+    [(outcome, text)] = scene.ends()
+    assert outcome == "Closed"
+    assert text.endswith(": dismissed)")
     assert scene.state.health.of("dump").failing == ()
     assert scene.state.work.of("dump").failure is None
 

@@ -185,11 +185,14 @@ def note_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
     """`run` is the last run that was to do the work: the failed run, its next try, or a run that replaced it."""
     work = _work_of_run(state, run)
     owing = (owed for schedule, owed in owing_schedules(state, run.job) if not schedule.is_paused)
-    if any(owed.by_hand == run.run and owed.has(*LISTED_WITHOUT_KEY) for owed in owing):
-        note_unlisted(state, failed, WorkOutcome.MERGED)  # it was to do the work of a schedule, which is still missing
-        return
+    name = state.versions[run.definition].name
+    is_listed = name in state.failed_runs and state.failed_runs[name].find(Field.WORK, work.work)
+    for owed in () if is_listed else owing:
+        if owed.by_hand == run.run and owed.has(*LISTED_WITHOUT_KEY):  # it was to do a schedule's missing work
+            note_unlisted(state, failed, WorkOutcome.MERGED, owed.failure and owed.failure.run)
+            return
     entry = _entry(work, failed, failed_at, run.admission)._replace(may_have_run=run.reason == runs.RECOVERED)
-    _join(state, state.versions[run.definition].name, work, entry)
+    _join(state, name, work, entry)
 
 
 def note_failed_time(state: State, run: Run) -> None:
@@ -197,7 +200,7 @@ def note_failed_time(state: State, run: Run) -> None:
     name = state.versions[run.definition].name
     row = state.failed_runs.get(name)
     if row is not None:
-        _remove(state, row, row.find(Field.WORK, _work_of_run(state, run).work), WorkOutcome.MERGED)
+        _remove(state, row, row.find(Field.WORK, _work_of_run(state, run).work), WorkOutcome.MERGED, run.run)
         _drop_if_empty(state, name)
 
 
@@ -236,12 +239,12 @@ def _join(state: State, name: str, work: _Work, new: Failed) -> None:
     for earlier in map(row.at, same):
         merged, kept = (new, earlier) if earlier.instant > new.instant > 0 else (earlier, new)
         first = new.run if earlier.is_dropped and earlier.first == earlier.run else earlier.first  # it must have a run
-        note_unlisted(state, merged.run, WorkOutcome.MERGED, first_id=runs.run_id_text(first))
+        note_unlisted(state, merged.run, WorkOutcome.MERGED, first)
         admission = max(earlier.admission, new.admission)
         new = kept._replace(first=first, since=min(earlier.since, new.since), admission=admission)
     for listed in () if same else map(row.at, _done_by(row, work)):
         if not listed.ends_with_any_success:  # it was a run by hand for listed work
-            note_unlisted(state, new.run, WorkOutcome.MERGED, first_id=runs.run_id_text(listed.first))
+            note_unlisted(state, new.run, WorkOutcome.MERGED, listed.first)
             return
     row.remove(same)
     if work.event.external is True:  # such callers must not be able to push other entries out
@@ -370,14 +373,14 @@ def _give_up_positions(state: State, name: str, positions: list[int], reason: Gi
 def _remove(state: State, row: FailedRuns, positions: list[int], outcome: WorkOutcome, by: RunId | None = None) -> None:
     for entry in map(row.at, positions):
         for run in dict.fromkeys((entry.run, entry.first)):
-            note_unlisted(state, run, outcome, by_id="" if by is None else runs.run_id_text(by))
+            note_unlisted(state, run, outcome, by)
     row.remove(positions)
 
 
-def note_unlisted(state: State, run: RunId, outcome: WorkOutcome, *, first_id: str = "", by_id: str = "") -> None:
+def note_unlisted(state: State, run: RunId, outcome: WorkOutcome, by: RunId | None = None) -> None:
     """Has the leader tell the history, which then needs no rules of its own for the same work."""
     if state.level >= LIST_LEVEL:
-        state.unlisted.append(FailureUnlisted(run, outcome, first_id, by_id))
+        state.unlisted.append(FailureUnlisted(run, outcome, "" if by is None else runs.run_id_text(by)))
 
 
 def _give_up_count(state: State, name: str, reason: GivenUp) -> None:

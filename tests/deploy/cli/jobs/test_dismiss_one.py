@@ -80,10 +80,10 @@ def test_other_customers_failure_stays(start, keys, by_run, order):
     assert unresolved(app) == []
 
 
-def test_triggered_failure_that_a_dismissed_one_has_hidden_is_reported_until_a_success(start):
+def test_triggered_failures_are_dismissed_one_by_one(start):
     app = start()
     app.fail("old", "a", "b")
-    triggered(app, "old")
+    old = triggered(app, "old")
     triggered(app, "fine")
     a = triggered(app, "a")
     b = triggered(app, "b")
@@ -92,18 +92,87 @@ def test_triggered_failure_that_a_dismissed_one_has_hidden_is_reported_until_a_s
     assert app.command(f"dismiss {b}").out == f"the failure of {b} is dismissed\n"
     assert [each["Subject"] for each in faults(app)] == [a.id]
     app.client.dismiss_run(a.id)
-    assert faults(app) == []
+    assert [each["Subject"] for each in faults(app)] == [old.id]
     assert [customer for customer, _ in unresolved(app)] == ["old"]
 
 
-@pytest.mark.parametrize("order", [(4, 3, 2, 1), (1, 2, 3, 4), (2, 1, 4, 3)])
-def test_without_the_key_the_fault_lasts_until_every_failed_day_is_dismissed(start, order):
+def test_without_the_key_the_item_outlasts_the_dismissal_of_earlier_days(start):
     app = failing(start(), "a", days=4)
-    triggered(app, "fine")
-    for day in order:
-        assert faults(app)
+    for day in (2, 1, 3):
         app.client.dismiss_run(rows(app)["a", day]["Id"])
+        assert faults(app)
+    assert app.states("--dry-run", last=4) == [("a", 4, "Failed")]
+    app.client.dismiss_run(rows(app)["a", 4]["Id"])
     assert faults(app) == []
+    assert unresolved(app) == []
+
+
+def test_dismissal_of_the_last_failed_day_covers_the_earlier_ones(start):
+    app = failing(start(), "a", days=3)
+    app.command(f"dismiss report/{rows(app)['a', 3]['Id']} --reason OPS-1")
+    assert faults(app) == []
+    assert [detail(app, rows(app)["a", day]["Id"])["DismissedWhileOpen"] for day in (1, 2, 3)] == [True] * 3
+    assert app.states("--dry-run", last=3) == []
+
+
+def items(app, job="report"):
+    return [each["Id"] for each in app.client.request("GET", f"/missing?job={job}").body["Items"]]
+
+
+def test_skipped_time_is_dismissed_by_its_id_and_gets_no_run(start):
+    app = start(CatchUpSeconds=WEEK)
+    app.subscribe("a")
+    app.client.pause_queue("report")
+    app.outage(3 * DAY)
+    first, second, third = items(app)
+    printed = app.command(f"dismiss report/{second} --json")
+    assert json.loads(printed.out) == {"Name": "report", "Item": second, "DroppedTimes": 1}
+    assert items(app) == [first, third]
+    assert "has no missing item" in app.command(f"dismiss report/{second}", code=1).err
+    app.client.resume_queue("report")
+    app.advance(HOUR)
+    assert faults(app) == []
+    app.states(last=3)
+    assert "left out 1 dismissed time" in app.printed.err
+    assert app.served() == [("a", 1), ("a", 3)]
+
+
+def test_dismissal_of_a_failed_time_covers_no_other_day(start):
+    app = failing(start(CatchUpSeconds=WEEK), "a", days=2)
+    app.client.dismiss_item("report", items(app)[1], reason="OPS-1")
+    assert unresolved(app) == [("a", 1)]
+    dismissed = detail(app, rows(app)["a", 2]["Id"])
+    assert dismissed["Dismissal"]["Reason"] == "OPS-1"
+    assert dismissed["DismissedWhileOpen"] is True
+    assert app.states("--dry-run", last=2) == [("a", 1, "Failed")]
+
+
+def test_schedule_without_the_key_is_dismissed_as_one_item(start):
+    app = failing(start(), "a", "b", days=2)
+    first, second = items(app)
+    app.client.dismiss_item("report", first)
+    assert items(app) == [second]
+
+
+def test_dropped_follow_up_and_name_under_default_are_dismissed_by_their_ids(start):
+    app = start()
+    job = {"Command": ["work"], "BackoffLimit": 0}
+    jobs = {"dump": job | {"OnSuccess": ["mail"]}, "mail": job | {"MaxQueuedJobs": 1}, "Default": job}
+    app.simulation.reload({"Configurations": jobs})
+    app.simulation.job("thumbs", exit_codes=[1])
+    app.client.pause_queue("mail")
+    for name in ("mail", "dump"):
+        app.client.trigger(name)
+    failed = app.client.trigger("thumbs")
+    app.advance(60)
+    [dropped] = items(app, "mail")
+    assert app.command(f"dismiss mail/{dropped}").out == f"the missing work mail/{dropped} is dismissed\n"
+    assert items(app, "mail") == []
+    with pytest.raises(NotFound):
+        app.client.dismiss_item("mail", dropped)
+    app.command(f"dismiss default/{failed.id}")
+    assert items(app, "default") == []
+    assert detail(app, failed.id)["DismissedWhileOpen"] is True
 
 
 def test_run_that_has_left_the_state_is_dismissed_with_all_its_tries(start):

@@ -391,7 +391,7 @@ EVENTS: tuple[Event, ...] = (
         ongoing=faults.FaultList(),
     ),
     runs.FailuresExpired(AT),
-    schedules.FailureUnlisted(RUN, schedules.WorkOutcome.MERGED, first_id="b" * 16),
+    schedules.FailureUnlisted(RUN, schedules.WorkOutcome.MERGED, by_id="b" * 16),
     schedules.FailureUnlisted(RUN, schedules.WorkOutcome.DONE, by_id="c" * 16),
     schedules.FailureUnlisted(RUN, schedules.WorkOutcome.GIVEN_UP),
     schedules.ScheduleDismissed(SCHEDULE, "fib"),

@@ -97,14 +97,20 @@ class FailureStore:
         """The fields for each of these failed runs."""
         self._add(failures)
         rows = self._tables.runs(_ids(failures))
+        named = set[str]()
+        found = rows
+        while further := set(runs_named_by(self._tables, found)) - named:
+            named |= further
+            self._add(further)
+            found = self._tables.runs(_ids(further))
+        firsts = (each.first for each in listed_periods(self._tables, rows).values() if each.first.instant >= 0)
+        asked = rows
+        rows = list({row.seq: row for row in (*firsts, *asked)}.values())
         self._add(self._runs_for_times_of(rows))
-        named = set(runs_named_by(self._tables, rows))
-        self._add(named)
-        self._add(set(runs_named_by(self._tables, self._tables.runs(_ids(named)))))
         followed = self._query(rows, start)
         self._search_until_dismissals(rows, followed, start)
         self._search_until_settled(rows, followed, start)
-        return followed
+        return self._query(asked, start)
 
     def _search_until_dismissals(self, rows: list[StoredRun], followed: _Followed, start: HistoryStart) -> None:
         """Adds what decides `dismissed_while_open`, and updates `followed`. A further run can only make it false."""

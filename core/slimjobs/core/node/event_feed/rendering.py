@@ -156,7 +156,6 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "error": redacted,
     "note": lambda note, viewer: note if viewer.has_role else None,
     "run_ids": lambda ids, viewer: list(ids) if ids and viewer.has_role else None,  # some may be private
-    "first_id": lambda run, viewer: run if viewer.is_admin else None,
     "by_id": lambda run, viewer: run if viewer.is_admin else None,
     "last_failure": _if_admin,
     "neighbour": _if_admin,

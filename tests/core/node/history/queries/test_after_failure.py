@@ -1,4 +1,4 @@
-"""What followed a failure, judged by a node's own faults. An archive must give the same answers, in linear time."""
+"""What followed a failure, judged by a node's own list. An archive must give the same answers, in linear time."""
 
 import random
 import re
@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.projections.history.views import RetrySkips, RunExtras, RunFilter, Unresolved
+from slimjobs.projections.work.missing import ItemState, items_of_runs, items_of_schedule
 from slimjobs.projections.work.unmet import Cause
 from tests.core.audit.archive.support.archives import AT, run_id
 from tests.core.audit.archive.support.indexes import IndexedArchive
@@ -54,24 +55,28 @@ def taken_in_bulk(scene, folder, skips=IN_BULK, **conditions):
 
 
 class Night:
-    """Random work, of which the state says whether each failure is still a fault."""
+    """Random work, of which the state says whether each failure's work is still in the list."""
 
     def __init__(self, seed):
         self.rng = random.Random(seed)
         requeue = Requeue(1, 900) if seed % 3 == 2 else None
         self.inputs = ["a", "b"]
-        self.scene = Scene(self._plans(), {"dump": replace(JOB, number_parallel_job=1, requeue=requeue)})
-        self.open = {}
-        """The failures that no success is known to have ended. Each has its schedule's input and its time, or None."""
+        job = replace(JOB, number_parallel_job=1, requeue=requeue, any_success_counts=seed % 4 == 3)
+        self.scene = Scene(self._plans(), {"dump": job})
+        self.times = {}
+        """The failures whose work a schedule owes. Each has that schedule's letter, and the time."""
+        self.works = {}
+        """The failures whose work has an entry among the failed runs. Each has the digest of that work."""
         self.forgotten = set()
         """The state keeps only the first and the last failed time of a schedule."""
         self.expected = {}
-        self.had_fault = {}
         self.settled_by = {}
-        """For each failure that is no longer open, the id of the run by hand that has settled its time, or None."""
-        self.dismissed_after = {}
-        """For each failure, the last index before its first dismissal."""
-        self._undismissed = []
+        """For each failure that is no longer open, the id of the run by hand that has done its work, or None."""
+        self.listed = {}
+        """By the last index before each dismissal: all open failures, and the runs of the items that need a retry."""
+        self._earlier_try = {}
+        self._original = {}
+        self._args = {}
 
     def _plans(self):
         return [plan(f"{30 * number} * * * *", text) for number, text in enumerate(self.inputs)]
@@ -80,19 +85,39 @@ class Night:
         schedules_of_job = self.scene.state.schedules.of("dump")
         return next(each for each in schedules_of_job if each.plan.overrides.args[0][0] == letter)
 
+    def _owed(self, letter):
+        return self.scene.state.owed.by_id.get(self._schedule(letter).schedule)
+
     def _unmet(self, letter):
-        owed = self.scene.state.owed.by_id.get(self._schedule(letter).schedule)
+        owed = self._owed(letter)
         return [] if owed is None else [each for each in owed.unmet() if each.cause is Cause.FAILED]
 
     def step(self):
         actions = [self.end] * 8 + [self.wait, self.repeat] * 3 + [self.trigger, self.trigger, self.edit, self.dismiss]
-        self.rng.choice(actions)()
+        self.rng.choice([*actions, self.trigger, self.retry, self.delete])()
 
     def wait(self):
         self.scene.wait(self.rng.choice([1, 1800, 1800]))
 
     def trigger(self):
         self.scene.trigger(self.rng.choice([*self.inputs, "a", "other"]))
+
+    def _entries(self):
+        row = self.scene.state.failed_runs.get("dump")
+        return [] if row is None else list(row.entries())
+
+    def retry(self):
+        for entry in self._entries()[:1]:
+            ended = self.scene.state.active_or_finished(entry.run)
+            if ended is not None and ended.scheduled_at is None:
+                overrides = self.scene.state.with_input(ended).events[0].event.overrides
+                self._original[self.scene.trigger(overrides=overrides, retry_of=entry.run)] = entry.run
+
+    def delete(self):
+        for entry in self._entries()[-1:]:
+            if entry.run in self.scene.state.finished:
+                self.scene.send(commands.DeleteRun("dump", entry.run, True))
+                self._close(self._left_the_table(), was_open=False)
 
     def edit(self):
         self.inputs[self.rng.randrange(2)] += "+"
@@ -117,40 +142,74 @@ class Night:
             else:
                 self._succeed(run)
 
+    def _left_the_table(self):
+        present = {entry.work for entry in self._entries()}
+        return [run for run, work in self.works.items() if work not in present]
+
+    def _close(self, failures, *, was_open, by=None):
+        for failed in failures:
+            self.times.pop(failed, None)
+            self.works.pop(failed, None)
+            self.expected[failed] = was_open
+            self.settled_by[failed] = by and run_id_text(by)
+
+    def _repeats(self, run, failed):
+        """Whether these two are linked by retries and tries."""
+
+        def oldest(each):
+            return oldest(self._original[each]) if each in self._original else each
+
+        return oldest(run) == oldest(failed)
+
     def _fail(self, run):
         state = self.scene.state
         instant = state.active[run].scheduled_at
-        schedule = state.owed.schedule_of(run)
-        letter = schedule and state.schedules.by_id[schedule].plan.overrides.args[0][0]
+        self._args[run] = state.with_input(state.active[run]).events[0].event.overrides.args
         self.scene.fail(run)
-        self._undismissed.append(run)
-        is_owed = letter and any(unmet.run == run for unmet in self._unmet(letter))
-        self.open[run] = (letter, instant) if is_owed else None
-        if instant is not None and not is_owed:  # its time is settled, or it is pending with the next try
-            self.forgotten.add(run)
+        next_try = state.active_or_finished(run).requeued_as
+        if next_try is not None:
+            self._earlier_try[next_try] = self._original[next_try] = run
+            return
+        tries = [run, *filter(None, [self._earlier_try.pop(run, None)])]
+        entry = next((each for each in self._entries() if each.run == run), None)
+        times = [(letter, unmet.instant) for letter in "ab" for unmet in self._unmet(letter) if unmet.run == run]
+        by_hand = [each for each in "ab" if self._unmet(each) and self._owed(each).by_hand == run]
+        times += [(letter, self._unmet(letter)[-1].instant) for letter in by_hand]
+        if entry is not None and instant is None:
+            self.works |= dict.fromkeys(tries, entry.work)
+        elif times:
+            for failed in (*tries, *self._left_the_table()):
+                self.works.pop(failed, None)
+                self.times[failed] = (*times[0], failed in tries and instant is not None)
+        else:  # its time is settled, or lies between two others
+            self.forgotten.update(tries)
 
     def _succeed(self, run):
         state = self.scene.state
         instant = state.active[run].scheduled_at
         is_fired = any(run in owed.own_runs() for owed in state.owed.by_id.values())
+        args = state.with_input(state.active[run]).events[0].event.overrides.args
         self.scene.succeed(run)
-        for failed, time in list(self.open.items()):
-            owed = [] if time is None else [unmet.instant for unmet in self._unmet(time[0]) if unmet.instant >= time[1]]
+        for failed in self._left_the_table():
+            is_by_hand = self._args[failed] == args and not is_fired and not self._repeats(run, failed)
+            self._close([failed], was_open=False, by=run if is_by_hand else None)
+        for failed, (letter, time, is_scheduled) in list(self.times.items()):
+            owed = [unmet.instant for unmet in self._unmet(letter) if unmet.instant >= time]
             if not owed:
-                del self.open[failed]
-                self.expected[failed] = False
-                is_by_hand = time is not None and not is_fired and instant != time[1]
-                self.settled_by[failed] = run_id_text(run) if is_by_hand else None
-            elif time[1] not in owed:
+                is_by_hand = not is_fired and (instant != time if is_scheduled else not self._repeats(run, failed))
+                self._close([failed], was_open=False, by=run if is_by_hand else None)
+            elif time not in owed:
                 self.forgotten.add(failed)
 
     def dismiss(self):
-        self.expected |= dict.fromkeys(self.open, True)
-        self.settled_by |= dict.fromkeys(self.open)
-        self.open = {}
-        self.dismissed_after |= dict.fromkeys(self._undismissed, self.scene.state.index)
-        self._undismissed = []
-        self.had_fault[self.scene.world.now.wall_ms] = ("RunFailed", "dump") in self.scene.faults()
+        state = self.scene.state
+        of_schedules = (item for each in state.schedules.of("dump") for item in items_of_schedule(state, each))
+        items = [*items_of_runs(state, "dump"), *of_schedules]
+        to_retry = {item.run for item in items if item.state is ItemState.MISSING}
+        self.listed[state.index] = {*self.times, *self.works}, to_retry
+        self._close([*self.times, *self.works], was_open=True)
+        self.expected |= dict.fromkeys(self._earlier_try.values(), False)  # a run with a further try is no item
+        self._earlier_try = {}
         dismiss(self.scene)
         self.scene.wait(1)
 
@@ -162,24 +221,22 @@ def unresolved_after(scene, index, folder):
 
 
 @pytest.mark.parametrize("seed", [*range(6), 8, 32])
-def test_what_followed_agrees_with_the_state_and_the_unresolved_failures(seed, tmp_path, monkeypatch):
+def test_what_followed_and_the_unresolved_failures_agree_with_the_list(seed, tmp_path, monkeypatch):
     monkeypatch.setattr(selection, "BATCH_PARTS", 5)
     night = Night(seed)
     for _ in range(200):
         night.step()
     night.dismiss()
     failures = failures_of(night.scene, tmp_path)
-    listed = {index: unresolved_after(night.scene, index, tmp_path) for index in set(night.dismissed_after.values())}
-    expected = {
-        run: was_open or run in listed[night.dismissed_after[run]]
-        for run, was_open in night.expected.items()
-        if run not in night.forgotten
-    }
-    assert {run: settled_by(failures[run]) for run in expected} == {run: night.settled_by[run] for run in expected}
+    expected = {run: was_open for run, was_open in night.expected.items() if run not in night.forgotten}
     assert set(expected.values()) == {True, False}
     assert {run: failures[run].dismissed_while_open for run in expected} == expected
-    in_time = {run.dismissal.at for run in failures.values() if run.dismissed_while_open}
-    assert {at for at, had_fault in night.had_fault.items() if had_fault} <= in_time
+    by_hand = {run: success for run, success in night.settled_by.items() if run in expected}
+    assert {run: settled_by(failures[run]) for run in by_hand} == by_hand
+    for index, (open_failures, to_retry) in night.listed.items():
+        unresolved = unresolved_after(night.scene, index, tmp_path)
+        assert unresolved - night.forgotten <= open_failures
+        assert to_retry <= unresolved
 
 
 @pytest.mark.parametrize(("argument", "was_open"), [("a", False), ("other", True)])
@@ -193,8 +250,9 @@ def test_success_by_hand_ends_a_scheduled_fault_only_with_the_input_of_the_sched
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is was_open
 
 
-def test_success_that_began_before_the_failure_does_not_end_its_fault(tmp_path):
-    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+@pytest.mark.parametrize("level", [10, 11])
+def test_success_that_began_before_the_failure_does_not_end_its_fault(tmp_path, level):
+    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)}, event_level=level)
     earlier = scene.trigger()
     failed = scene.fail(scene.trigger())
     scene.succeed(earlier)
@@ -204,8 +262,9 @@ def test_success_that_began_before_the_failure_does_not_end_its_fault(tmp_path):
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is True
 
 
-def test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault(tmp_path):
-    scene = Scene()
+@pytest.mark.parametrize("level", [10, 11])
+def test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault(tmp_path, level):
+    scene = Scene(event_level=level)
     failed = scene.fail(scene.trigger())
     scene.wait(DAY)
     later = scene.trigger()
@@ -390,7 +449,7 @@ def test_make_up_by_a_token_named_schedule_counts(tmp_path):
 
 
 def test_role_that_sees_only_some_names_under_default_cannot_tell_whether_the_fault_was_open(tmp_path):
-    scene = Scene(jobs={"default": JOB})
+    scene = Scene(jobs={"default": JOB}, event_level=10)
     failed = scene.fail(scene.trigger(job="north"))
     scene.succeed(scene.trigger(job="south"))
     scene.wait(DAY)

@@ -11,8 +11,9 @@ from slimjobs.core.decide import commands
 from slimjobs.core.node.history.queries.conditions import Scope
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.projections.history.views import RunFilter, Unresolved
 from tests.core.audit.archive.support.indexes import IndexedArchive
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, Scene, plan
 from tests.core.node.history.support.after_failure import (
@@ -197,9 +198,110 @@ def test_archive_is_read_only_until_the_time_is_settled(monkeypatch):
         assert len(read) < view.part_of(view.last_index) / 3
 
 
+def unresolved(scene, folder):
+    with history_of(records_of(scene), folder) as history:
+        return [parse_run_id(run.id) for run in history.runs(RunFilter(unresolved=Unresolved.ALL), 100).value]
+
+
+def test_dismissal_of_the_job_counts_for_a_listed_failure_of_any_age(tmp_path):
+    scene = Scene()
+    first, done, repeated = (scene.fail(scene.trigger(customer)) for customer in ("acme", "bolt", "acme"))
+    by_hand = scene.succeed(scene.trigger("bolt"))
+    scene.wait(3 * DAY)
+    assert unresolved(scene, tmp_path) == [repeated]
+    dismiss(scene)
+    failures = failures_of(scene, tmp_path)
+    assert {run: each.dismissed_while_open for run, each in failures.items()} == {
+        first: True,
+        done: False,
+        repeated: True,
+    }
+    assert settled_by(failures[done]) == run_id_text(by_hand)
+
+
+@pytest.mark.parametrize("dismissed", [0, 2])
+def test_dismissal_of_an_item_covers_all_its_failures(tmp_path, dismissed):
+    scene = Scene()
+    failed = [scene.fail(scene.trigger("acme")) for _ in range(3)]
+    dismiss_run(scene, failed[dismissed], "OPS-1")
+    assert not scene.faults()
+    later = scene.fail(scene.trigger("acme"))
+    failures = failures_of(scene, tmp_path)
+    assert [(failures[run].dismissal.reason, failures[run].dismissed_while_open) for run in failed] == [
+        ("OPS-1", True)
+    ] * 3
+    assert failures[later].dismissal is None
+
+
+def test_success_of_the_key_resolves_a_failure_only_once_it_has_ended(tmp_path):
+    scene = Scene(jobs={"dump": replace(JOB, replace_queued=True)})
+    old, new = (Overrides(args=(version,), concurrency_key="acme") for version in "12")
+    dismissed = scene.fail(scene.trigger(overrides=old))
+    newer = scene.trigger(overrides=new)
+    dismiss(scene)
+    scene.fail(newer)
+    repair = scene.succeed(scene.trigger(overrides=old))
+    dismiss(scene)
+    failures = failures_of(scene, tmp_path)
+    assert failures[dismissed].dismissed_while_open is True
+    assert failures[newer].dismissed_while_open is False
+    assert settled_by(failures[newer]) == run_id_text(repair)
+
+
+def test_follow_up_is_resolved_by_the_next_follow_up_of_the_same_work(tmp_path):
+    scene = Scene(jobs={"dump": replace(JOB, on_success=("mail",)), "mail": JOB})
+    failed = {}
+    for customer in ("acme", "bolt"):
+        scene.succeed(scene.trigger(customer))
+        failed[customer] = scene.fail(job="mail")
+    scene.succeed(scene.trigger("acme"))
+    scene.succeed(job="mail")
+    assert unresolved(scene, tmp_path) == [failed["bolt"]]
+    dismiss(scene, "mail")
+    assert was_open(scene, tmp_path, failed["acme"]) is False
+    assert was_open(scene, tmp_path, failed["bolt"]) is True
+
+
+def test_later_scheduled_success_resolves_a_failed_make_up(tmp_path):
+    scene, failed, instant = failed_time()
+    again = scene.fail(make_up(scene, instant, failed))
+    assert again in unresolved(scene, tmp_path)
+    scene.succeed(next_time(scene))
+    assert unresolved(scene, tmp_path) == []
+
+
+def test_cancelled_make_up_gives_the_time_up(tmp_path):
+    scene, failed, instant = failed_time(jobs={"dump": CATCHING_UP})
+    cancel(scene, make_up(scene, instant, failed))
+    assert unresolved(scene, tmp_path) == []
+    dismiss(scene)
+    assert was_open(scene, tmp_path, failed) is False
+
+
+@pytest.mark.parametrize(("job", "is_counted"), [(JOB, False), (CATCHING_UP, True)])
+def test_time_of_a_removed_declared_schedule_stays_missing_only_with_the_key(tmp_path, job, is_counted):
+    scene, failed, _ = failed_time(jobs={"dump": job})
+    scene.declare([])
+    assert bool(scene.faults()) is is_counted
+    assert bool(unresolved(scene, tmp_path)) is is_counted
+    dismiss(scene)
+    assert was_open(scene, tmp_path, failed) is is_counted
+
+
+def test_failure_that_the_retention_has_given_up_is_not_open(tmp_path):
+    scene = Scene(retention_days=1)
+    failed = scene.fail(scene.trigger())
+    scene.wait(DAY + HOUR)
+    dismiss(scene)
+    assert was_open(scene, tmp_path, failed) is False
+
+
+# Failures from before the list are judged as release 0.10.0 did -----------------------------------------------------
+
+
 def failed_invoice(job=JOB, **overrides):
     """A scene in which the success for another customer has ended the fault of a failure."""
-    scene = Scene(jobs={"dump": job})
+    scene = Scene(jobs={"dump": job}, event_level=10)
     failed = scene.fail(scene.trigger(overrides=Overrides(args=("acme",), **overrides)))
     scene.succeed(scene.trigger("globex"))
     assert not scene.faults()
@@ -225,7 +327,7 @@ def test_only_a_retry_before_the_dismissal_had_resolved_the_failure(tmp_path, is
 
 @pytest.mark.parametrize("has_succeeded_first", [False, True])
 def test_only_a_scheduled_success_before_the_dismissal_had_resolved_the_failure(tmp_path, has_succeeded_first):
-    scene, failed, _ = failed_time()
+    scene, failed, _ = failed_time(event_level=10)
     scene.succeed(scene.trigger("a"))
     later = next_time(scene)
     steps = [lambda: dismiss(scene), lambda: scene.succeed(later)]
@@ -235,7 +337,7 @@ def test_only_a_scheduled_success_before_the_dismissal_had_resolved_the_failure(
 
 
 def test_success_of_an_edited_schedule_had_resolved_a_try_of_its_former_form(tmp_path):
-    scene = Scene([plan(HOURLY, "a")], {"dump": replace(JOB, requeue=Requeue(1, 900))})
+    scene = Scene([plan(HOURLY, "a")], {"dump": replace(JOB, requeue=Requeue(1, 900))}, event_level=10)
     first_try = next_time(scene)
     scene.declare([plan(HOURLY, "corrected")])
     scene.fail(first_try)
@@ -259,7 +361,7 @@ def test_failure_was_resolved_while_a_newer_run_of_its_key_was_under_way(tmp_pat
 
 @pytest.mark.parametrize("is_item_retried", [False, True])
 def test_group_was_resolved_by_the_retry_of_its_item(tmp_path, is_item_retried):
-    scene = Scene({"all": (plan(HOURLY),)}, {"dump": JOB, "all": Definition(group_of=("dump",))})
+    scene = Scene({"all": (plan(HOURLY),)}, {"dump": JOB, "all": Definition(group_of=("dump",))}, event_level=10)
     group = make_up(scene, None, None, job="all")
     item = scene.fail()
     scene.trigger(job="all")
@@ -293,7 +395,7 @@ def test_dismissal_of_the_run_takes_the_place_of_one_that_came_too_late(tmp_path
 
 
 def test_dismissal_of_the_schedule_counts_for_its_unresolved_failures_of_any_age(tmp_path):
-    scene, resolved, _ = failed_time()
+    scene, resolved, _ = failed_time(event_level=10)
     scene.succeed(next_time(scene))
     unresolved = scene.fail(next_time(scene))
     scene.succeed(scene.trigger("a"))

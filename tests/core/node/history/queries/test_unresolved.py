@@ -3,6 +3,7 @@
 import random
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from itertools import product
 
 import pytest
 
@@ -17,7 +18,7 @@ from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, RunSucceeded, run_id_text
-from slimjobs.eventlog.events.schedules import JobDismissed
+from slimjobs.eventlog.events.schedules import JobDismissed, Plan, ScheduleAdded
 from slimjobs.projections.history.views import HistoryStart, RunFilter, Unresolved
 from tests.core.audit.archive.support.archives import AT, run_id
 from tests.support.work import lines_of
@@ -109,6 +110,9 @@ class Log:
 
 def random_log(generator):
     log = Log()
+    for job, number in product(JOBS, range(2)):
+        plan = Plan("@daily", "UTC", Overrides(args=(f"{number}",)))
+        log.add(ScheduleAdded(f"{job[:8]:8}-{number}".encode(), job, Source.API, plan, AT))
     for _ in range(160):
         log.now += generator.choice((0, 0, 1, HOUR_MS))
         job = generator.choice(JOBS)
@@ -174,10 +178,13 @@ def is_unresolved(log, run, sees):
         if origin is first and takes_over:
             return False
         is_of_schedule = first.schedule and origin.schedule == first.schedule
-        if run.instant is not None and not run.has_fired:
-            if is_of_schedule and other.instant == run.instant and not other.has_fired and takes_over:
-                return False
-        elif succeeded and is_of_schedule and is_seen(origin) and origin.index > run.index:
+        is_requested = run.instant is not None and not run.has_fired
+        if is_requested and is_of_schedule and other.instant == run.instant and not other.has_fired and takes_over:
+            return False
+        if succeeded and is_of_schedule and is_seen(origin) and origin.index > run.index:
+            return False
+        does_its_time = None not in (run.instant, other.instant) and other.instant >= run.instant
+        if succeeded and is_of_schedule and does_its_time and (run.has_fired or other.end_index > run.index):
             return False
     items = [item for item in log.runs if item.group is run and item.outcome != "succeeded"]
     return not items or not all(is_seen(item) and retries(item) for item in items)

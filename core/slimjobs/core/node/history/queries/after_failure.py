@@ -64,16 +64,22 @@ def after_failures(
     failures = sorted((row for row in rows if row.status is HistoryStatus.FAILED), key=lambda row: row.failure_seq)
     if not failures:
         return {}
+    listed = listed_periods(tables, failures)
+    # A run by hand for a schedule's work is judged by that schedule's failure.
+    scheduled = (each.first for each in listed.values() if each.first.instant >= 0 and scope.includes_run(each.first))
+    failures = sorted({row.seq: row for row in (*scheduled, *failures)}.values(), key=lambda row: row.failure_seq)
     losses = _Losses(tables, start, failures[0].failure_seq)
     times = scheduled_times(tables, scope, failures)
     make_ups = make_ups_of(tables, scope, failures, times)
-    listed = listed_periods(tables, failures)
     singly = _first_single_dismissals(tables, scope, failures, listed)
     dismissals = _first_dismissals(tables, scope, failures, singly)
     settled_by: dict[int, rendering.SettledByJson | None] = {}
     was_open: dict[int, bool | None] = {}
     if scope.viewer.has_role and scope.viewer.only_owner is None:  # other callers may not see the job's successes
         owed = _owed_times(tables, scope, failures, times, dismissals)
+        for seq, period in listed.items():
+            if seq not in owed and period.first.seq in owed:
+                owed[seq] = owed[period.first.seq]
         dismissed = [DismissedFailure(row, dismissals[row.seq]) for row in failures if row.seq in dismissals]
         older = [each for each in dismissed if each.row.seq not in listed]
         was_open = _dismissed_while_open(tables, scope, older, owed, losses)
@@ -82,7 +88,11 @@ def after_failures(
         for seq, period in listed.items():
             if seq not in dismissals or period.until < dismissals[seq].seq:
                 settled_by[seq] = _done_by_hand(tables, scope, period)
-        settled_by |= {seq: _settled_by(time, losses) for seq, time in owed.items()}
+        for row in (row for row in failures if row.seq in owed):
+            time = owed[row.seq]
+            # The schedule's own retry or make-up is no `SucceededRetry` or `MadeUpBy` of a run by hand.
+            is_repair = row.seq != time.row.seq and time.success is not None and is_by_hand(time.success)
+            settled_by[row.seq] = _settled_by(time, time.success if is_repair else time.run_by_hand, losses)
     fields: dict[int, AfterFailure] = {}
     retries: dict[RunId | None, rendering.SucceededRetryJson | None] = {}
     for row in failures:
@@ -129,10 +139,10 @@ def _first_single_dismissals(
 ) -> dict[int, int]:
     """The dismissal of an item names its first failed run, and so covers the later ones that it does not name."""
     found = first_single_dismissals(
-        tables, scope, {*(row.seq for row in failures), *(each.first for each in listed.values())}
+        tables, scope, {*(row.seq for row in failures), *(each.first.seq for each in listed.values())}
     )
     for row in failures:
-        of_item = found.get(listed[row.seq].first, 0) if row.seq in listed else 0
+        of_item = found.get(listed[row.seq].first.seq, 0) if row.seq in listed else 0
         if row.failure_seq < of_item < found.get(row.seq, LAST_SEQ):
             found[row.seq] = of_item
     return found
@@ -202,9 +212,8 @@ def _was_listed(
     return None if losses.lie_between(row, dismissal.seq) else True
 
 
-def _settled_by(time: OwedTime, losses: _Losses) -> rendering.SettledByJson | None:
+def _settled_by(time: OwedTime, run: StoredRun | None, losses: _Losses) -> rendering.SettledByJson | None:
     """None too if the history may lack an earlier success."""
-    run = time.run_by_hand
     if run is None or losses.lie_between(time.row, time.until):
         return None
     return rendering.SettledByJson(run_id_text(run.id), run.ended_at)

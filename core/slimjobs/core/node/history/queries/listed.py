@@ -35,8 +35,8 @@ class Listed(NamedTuple):
 
     since: int
     until: int
-    first: int
-    """The `seq` of its item's first failed run."""
+    first: StoredRun
+    """The failure that tells how its item has ended: the item's first run, or a run of the work's schedule."""
     done_by: RunId | None = None
 
 
@@ -48,22 +48,22 @@ def listed_periods(tables: Tables, failures: Iterable[StoredRun]) -> dict[int, L
     for row in sorted((each for each in failures if each.failure_seq > begin), key=lambda each: -each.seq):
         final = finals[row.id] = _last_failed_try(tables, row, finals)
         if not _has_joined(tables, final):
-            periods[row.seq] = Listed(0, 0, row.seq)
+            periods[row.seq] = Listed(0, 0, row)
             continue
-        first_id = _first_of(final)
-        for first in [final] if first_id == final.id else tables.runs([first_id]):
-            ends = ((position, event) for position, event in _unlistings(first) if not event.first_id)
+        first = _first_of(tables, final)
+        if first is not None:
+            ends = ((position, event) for position, event in _unlistings(first) if not _merges(event))
             until, event = next(ends, (LAST_SEQ, None))
-            periods[row.seq] = Listed(final.failure_seq, until, first.seq, event and parse_run_id(event.by_id))
+            periods[row.seq] = Listed(final.failure_seq, until, first, event and parse_run_id(event.by_id))
     return periods
 
 
 def runs_named_by(tables: Tables, failures: Iterable[StoredRun]) -> Iterator[str]:
-    """The other runs whose rows an archive must collect, with those that their own events name."""
+    """The other runs whose rows an archive must collect. Their own events may name further ones."""
     finals: dict[RunId, StoredRun] = {}
     for row in sorted(failures, key=lambda each: -each.seq):
         finals[row.id] = _last_failed_try(tables, row, finals)
-        yield from filter(None, (event.first_id or event.by_id for _, event in _unlistings(finals[row.id])))
+        yield from filter(None, (event.by_id for _, event in _unlistings(finals[row.id])))
 
 
 def _begin_of_list(tables: Tables) -> int:
@@ -106,9 +106,21 @@ def stays_owed(stopped: StoredRun) -> bool:
     return any(isinstance(each.event, RunFailed | RunStopping) and each.event.stays_owed for each in stopped.events)
 
 
-def _first_of(row: StoredRun) -> RunId:
-    named = (parse_run_id(event.first_id) for _, event in _unlistings(row))
-    return next(filter(None, named), row.id)
+def _merges(event: FailureUnlisted) -> bool:
+    return event.outcome is WorkOutcome.MERGED and bool(event.by_id)
+
+
+def _first_of(tables: Tables, row: StoredRun) -> StoredRun | None:
+    """A run is merged into its item's first run, and that run perhaps into a schedule's."""
+    passed = set()
+    while row.id not in passed:
+        passed.add(row.id)
+        named = [parse_run_id(event.by_id) for _, event in _unlistings(row) if _merges(event)]
+        found = tables.runs(list(filter(None, named[-1:]))) if named else [row]
+        if not found:
+            return None
+        row = found[0]
+    return row
 
 
 def _unlistings(row: StoredRun) -> Iterator[tuple[int, FailureUnlisted]]:

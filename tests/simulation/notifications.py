@@ -52,9 +52,7 @@ class Receivers:
         self._sent, self._received = {}, set()
         self._expected_seconds = rng.choice([[None], [None, 1, 2, 8]])
         self._lapses, self._lapses_owed, self._failing = LapseChecker(world.consistency.checked), Counter(), set()
-        self._refusals = RefusalChecker(
-            world.consistency.checked, lambda job: bool(self._subscribers_to_skips(job)), catch_up.give_ups
-        )
+        self._refusals = RefusalChecker(world.consistency.checked, catch_up.give_ups)
         for host in world.hosts.values():
             host.settings = msgspec.structs.replace(
                 host.settings,

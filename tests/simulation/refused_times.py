@@ -9,15 +9,11 @@ from tests.simulation.checkers.invariants import Invariant
 
 
 class RefusalChecker:
-    """`has_subscriber` tells whether a webhook gets the skips of a job.
+    """`judged_elsewhere` has the `MakeUpGivenUp` events that concern `CatchUpSeconds`."""
 
-    `judged_elsewhere` has the `MakeUpGivenUp` events that concern `CatchUpSeconds`.
-    """
-
-    def __init__(self, checked, has_subscriber, judged_elsewhere):
+    def __init__(self, checked, judged_elsewhere):
         self._judged_elsewhere = judged_elsewhere
         self._checked = checked
-        self._has_subscriber = has_subscriber
         self._definitions = {}
         self._added = {}
         self._unscheduled = {}
@@ -28,8 +24,7 @@ class RefusalChecker:
     def defers(self, skip):
         """Whether the notification of this skip waits."""
         is_external = self._added[skip.schedule].author is schedules.Author.EXTERNAL
-        is_made_up = skip.reason is schedules.SkipReason.REFUSED and not is_external and not skip.instants
-        return is_made_up and self._has_subscriber(skip.job)
+        return skip.reason is schedules.SkipReason.REFUSED and not is_external and not skip.instants
 
     def read(self, record):
         ended = {}  # the times whose waiting this record ends, by schedule

@@ -51,6 +51,11 @@ def listed(world, node=None, viewer=ADMINISTRATOR):
     return [(each.kind, each.severity, each.job) for each in entries(world, node, viewer)]
 
 
+def under_way(world):
+    """For each entry of missing work, how many of its items are under way."""
+    return [each.under_way for each in entries(world) if each.missing]
+
+
 def metric(world):
     return respond(world, ShowGauges(True)).faults
 
@@ -85,7 +90,7 @@ def outage(world, seconds):
     world.settle()
 
 
-def test_skip_by_an_outage_is_a_fault_until_the_schedule_fires():
+def test_skip_by_an_outage_is_a_fault_until_the_next_run_has_succeeded():
     world = scheduled(snapshot_interval_entries=1)
     outage(world, 3400)
     (entry,) = entries(world)
@@ -95,6 +100,8 @@ def test_skip_by_an_outage_is_a_fault_until_the_schedule_fires():
     assert listed(world, viewer=reader_of("dump")) == [SKIP_FAULT]
     assert listed(world, viewer=reader_of("other")) == listed(world, viewer=EXTERNAL) == []
     wait(world, 3000)
+    assert under_way(world) == [1]
+    world.settle()
     assert (listed(world), metric(world)) == ([], 0)
 
 
@@ -117,24 +124,27 @@ def test_only_the_skipped_work_ends_the_fault(command, expected):
     outage(world, 0)
     assert listed(world) == [SKIP_FAULT]
     assert isinstance(respond(world, command), commands.Result)
+    world.settle()
     assert listed(world) == expected
 
 
 @pytest.mark.parametrize(
-    ("of_job", "of_schedule", "of_trigger", "expected"),
+    ("of_job", "of_schedule", "of_trigger", "is_same_work"),
     [
-        (("full",), None, (), [SKIP_FAULT]),
-        (("full",), (), None, [SKIP_FAULT]),
-        (("full",), None, ("full",), []),
-        (("full",), ("full",), None, []),
-        ((), None, (), []),
+        (("full",), None, (), False),
+        (("full",), (), None, False),
+        (("full",), None, ("full",), True),
+        (("full",), ("full",), None, True),
+        ((), None, (), True),
     ],
 )
-def test_run_by_hand_is_compared_by_the_arguments_that_it_gets(of_job, of_schedule, of_trigger, expected):
+def test_run_by_hand_is_compared_by_the_arguments_that_it_gets(of_job, of_schedule, of_trigger, is_same_work):
     world = scheduled(replace(HOURLY, overrides=Overrides(args=of_schedule)), job=replace(JOB, args=of_job))
     wait(world, 3400)
     assert isinstance(respond(world, trigger(args=of_trigger)), commands.Result)
-    assert listed(world) == expected
+    assert under_way(world) == [int(is_same_work)]
+    world.settle()
+    assert listed(world) == ([] if is_same_work else [SKIP_FAULT])
 
 
 @pytest.mark.parametrize("change", [{"starting_deadline_seconds": 900}, {"overrides": Overrides(args=("new",))}])
@@ -153,6 +163,8 @@ def test_edit_that_keeps_the_times_keeps_the_fault(change):
         made_up = respond(world, commands.RunSchedule("dump", edited, RUN, internal=True, instant=entry.at))
         assert (entry.at, made_up) == (FIRST_INSTANT, commands.RunsAccepted((RUN,)))
     declare(HOURLY)
+    assert under_way(world) == [1]
+    world.settle()
     assert (listed(world), metric(world)) == ([], 0)
 
 
@@ -160,8 +172,10 @@ def test_refused_instant_stays_a_fault_after_its_problem_has_gone():
     world = scheduled(Plan("0 23 * * *", "UTC"), job=replace(JOB, max_queued_jobs=1))
     respond(world, trigger(not_before=FIRST_INSTANT + 60_000))
     wait(world, 2800)
+    assert under_way(world) == [1]
     wait(world, 7200)
     assert listed(world) == [SKIP_FAULT]
+    assert under_way(world) == [0]  # the leader has given it up, although no webhook needs to know that
 
 
 def test_skip_by_forbid_is_a_notice():
@@ -194,7 +208,7 @@ def test_deadline_of_an_external_schedule_causes_no_fault():
     assert listed(world) == [SKIP_NOTICE]
 
 
-def test_many_skipped_schedules_are_counted():
+def test_many_skipped_schedules_are_one_fault():
     world = started(limits=Limits(schedules_per_job=1000))
     world.call_together(
         commands.AddSchedule(b"%010d" % n, "dump", HOURLY, internal=True) for n in range(MAX_LISTED + 2)
@@ -202,8 +216,10 @@ def test_many_skipped_schedules_are_counted():
     world.settle()
     outage(world, 3400)
     wait(world, 1)
-    summary, *named = entries(world)
-    assert (summary.text, len(named), metric(world)) == ("2 more schedules were skipped", MAX_LISTED, MAX_LISTED + 2)
+    (entry,) = entries(world)
+    assert entry.text.startswith("102 runs are missing since 2023-11-14T23:00:00+00:00, in 102 schedules; ")
+    assert entry.similar_count == MAX_LISTED + 2
+    assert metric(world) == 1
 
 
 # Stuck runs ---------------------------------------------------------------------------------------------------------

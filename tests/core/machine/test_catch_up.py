@@ -155,7 +155,8 @@ def test_times_before_the_window_do_not_start_and_send_one_notification():
     scene.work_off()
     assert scene.queued_days() == [18, 19]
     assert scene.skip_notifications() == [(at(15), at(17), 3)]
-    assert scene.fault().remedy == "slimjobs schedule run --from 2023-11-15 --to 2023-11-17 dump"
+    assert [each.instant for each in scene.missing()] == [at(15), at(16), at(17)]
+    assert scene.fault().remedy == "slimjobs retry --missing dump"
 
 
 def test_longer_starting_deadline_is_the_window():
@@ -216,11 +217,12 @@ def test_day_that_a_move_gives_a_second_time_gets_one_run():
     subscribe(scene, daily(expression="0 18 * * *"))
     scene.work_off()
     assert scene.queued_days() == [15]
+    assert scene.states() == ["UnderWay"]
     scene.until(16, 19)
-    assert scene.ends() == []
+    assert scene.states() == ["UnderWay"]
     scene.work_off()
     assert [each.scheduled_at for each in events(scene, RunEnqueued)][-2:] == [at(15), at(16, 18)]
-    assert scene.ends() == [("Resolved", "")]
+    assert scene.faults() == []
 
 
 @pytest.mark.parametrize("undo", [lambda scene: subscribe(scene, daily(expression="0 6 * * *")), pause])
@@ -310,7 +312,7 @@ def test_key_that_is_switched_on_starts_nothing_that_was_decided_earlier():
     deploy(scene, CATCHING_UP)
     scene.wait(HOUR)
     assert scene.queued_days() == []
-    assert scene.fault().remedy == "slimjobs schedule run --from 2023-11-15 --to 2023-11-17 dump"
+    assert scene.states() == ["Missing", "Missing"]
 
 
 def test_key_that_is_removed_before_the_next_skip_notifies_of_each_time_once():
@@ -413,9 +415,9 @@ def test_times_beyond_the_list_are_counted_and_do_not_start():
     assert scene.queued_days() == list(range(19, 27))
     assert scene.skip_notifications() == [(at(15), at(18), 4)]
     assert scene.gauge() == 4
-    assert scene.fault().text.endswith("; 4 times since 2023-11-15 are missing")
-    assert scene.fault().remedy.startswith("slimjobs schedule run --from 2023-11-15 --to 2023-11-18 dump; ")
-    assert "4 of the times are only counted: slimjobs dismiss dump/" in scene.fault().remedy
+    fault = scene.fault()
+    assert fault.text == "4 runs are missing since 2023-11-15T09:00:00+00:00; 4 are only counted"
+    assert fault.remedy == "repeat them with 'slimjobs schedule run dump --from DAY --to DAY', then dismiss them"
 
 
 @pytest.mark.usefixtures("short_lists")
@@ -465,8 +467,9 @@ def test_counted_times_keep_the_dates_of_their_former_zone():
     subscribe(scene, daily(expression="0 * * * *"))
     scene.down_until(60)
     subscribe(scene, replace(daily(), time_zone="Asia/Tokyo"))
-    (skip,) = (each for each in scene.entries() if each.kind == "ScheduleSkipped")
-    assert " times since 2023-11-14 are missing" in skip.text
+    schedule = scene.state.schedules.by_id[ACME]
+    assert scene.fault().at == at(15)
+    assert schedule.plan_of(at(15)).time_zone == "Pacific/Honolulu"
 
 
 @pytest.mark.usefixtures("short_lists")

@@ -7,7 +7,7 @@ from slimjobs.core.decide.commands import CancelRun, RestrictQueue
 from slimjobs.core.decide.recovery import recover
 from slimjobs.core.machine import memory_gauge
 from slimjobs.core.machine.inputs import MemoryMeasured
-from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
+from slimjobs.core.machine.requests.queries import ShowAttention, ShowRun, ShowStatus
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Visibility
 from slimjobs.eventlog.events.queues import QueuePaused
@@ -88,10 +88,12 @@ def test_full_queue_is_recorded_and_reported():
     world.request(trigger(2, job="next"))
     full = "1 runs are queued for 'next'; the limit is 1 (MaxQueuedJobs of its definition)"
     assert follow_ups(world) == {"next": full, "other": ""}
-    problem = f"1 follow-up run of 'next' could not be enqueued, last after run {run_id_text(run_of(1))}: {full}"
-    assert problem in world.request(ShowStatus(True)).problems
-    world.pass_time(3600 * SECOND)
-    assert problem not in world.request(ShowStatus(True)).problems
+    assert not any("follow-up" in each for each in world.request(ShowStatus(True)).problems)
+    world.pass_time(7200 * SECOND)
+    (fault,) = (each for each in world.request(ShowAttention((), (), internal=True)).entries if each.missing)
+    assert fault.job == "next"
+    assert fault.text.startswith("a follow-up run could not be enqueued at ")
+    assert fault.remedy == "slimjobs retry --missing next"
 
 
 def test_removed_target_does_not_fall_back_to_default():

@@ -68,8 +68,10 @@ def test_overlapping_time_that_outlasts_the_window_stays_a_fault():
     scene.work_off()
     assert hours(scene) == [9, 11]
     assert scene.skip_notifications() == [(at(15, 10), at(15, 10), 1)]
-    assert "because an earlier run was still active; 1 time since 2023-11-15 is missing" in scene.fault().text
-    assert scene.fault().text.endswith("older than CatchUpSeconds")
+    assert scene.fault().text == (
+        "its run for 2023-11-15T10:00:00+00:00 was skipped because an earlier run was still active; "
+        "slimjobs makes up no time that is older than CatchUpSeconds"
+    )
 
 
 def test_cron_job_does_not_make_up_a_dismissed_time():

@@ -189,15 +189,16 @@ def test_nothing_is_sent_after(end):
     assert skips(scene.state) == []
 
 
-@pytest.mark.parametrize(("notify", "make_ups"), [(NOTIFY, 0), ((), 1)])
-def test_longer_deadline_revives_a_time_unless_a_handler_may_run_it(notify, make_ups):
+@pytest.mark.parametrize("notify", [NOTIFY, ()])
+def test_longer_deadline_does_not_revive_a_time_that_was_given_up(notify):
     scene = refused(job=replace(SMALL_QUEUE, notify=notify))
     scene.wait(7 * HOUR)
     subscribe(scene, report(deadline=9 * HOUR))
     empty_queue(scene)
-    assert len(events(scene, ScheduleMadeUp)) == make_ups
+    assert events(scene, ScheduleMadeUp) == []
+    assert scene.states() == ["Missing"]
     records = records_of(scene.world.disk.history.values())
-    assert check_reproduced(list(enumerate(records, 1))) == 5 + make_ups
+    assert check_reproduced(list(enumerate(records, 1))) == 5
 
 
 def test_time_after_one_that_was_given_up_is_made_up_even_if_the_webhook_is_gone():

@@ -1,13 +1,14 @@
 """With `CatchUpSeconds`, a failed or skipped time stays a fault until it has succeeded or is given up."""
 
+import re
 from unittest import mock
 
 import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
-from slimjobs.projections.notifications.undone import MAX_PER_FAULT
 from slimjobs.projections.work import catch_up, owed
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
 from tests.core.machine.support.subscriptions import ACME, deploy, subscribe
@@ -43,8 +44,11 @@ def make_up(scene, day):
 
 def test_later_success_leaves_the_failed_days_with_their_count_and_command():
     scene, _ = failing_on(15, 17, last_day=19)
-    assert scene.fault().text.endswith("; 2 times since 2023-11-15 are missing")
-    assert scene.fault().remedy.endswith(": slimjobs schedule run --from 2023-11-15 --to 2023-11-17 dump")
+    assert scene.fault().text == (
+        "2 runs are missing since 2023-11-15T09:00:00+00:00, for acme; the latest failed at 2023-11-17T10:00:00+00:00"
+    )
+    assert scene.fault().remedy == "slimjobs retry --missing dump"
+    assert scene.fault().dismiss_command == f"slimjobs dismiss dump/{schedule_id_text(ACME)}"
     assert scene.gauge() == 2
     assert scene.ends() == []
 
@@ -53,25 +57,21 @@ def test_fault_is_resolved_only_when_every_day_is_done():
     scene, failed = failing_on(15, 16, last_day=17)
     scene.succeed(retry(scene, failed[1], 16))
     assert scene.ends() == []
-    assert scene.fault().text.endswith("; 1 time since 2023-11-15 is missing")
+    assert scene.fault().text == "its schedule '0 9 * * *' failed at 2023-11-15T10:00:00+00:00"
+    assert scene.fault().remedy == f"slimjobs retry dump/{run_id_text(failed[0])}"
     again = retry(scene, failed[0], 15)
-    assert scene.fault().text.endswith("; 1 time since 2023-11-15 is missing, and slimjobs is making it up")
+    assert scene.fault().text.endswith("; its work is under way")
+    assert scene.fault().remedy == "wait, or see the run: slimjobs list dump"
     scene.succeed(again)
     assert scene.ends() == RESOLVED
     assert scene.gauge() == 0
 
 
-def test_more_failures_than_a_fault_can_record_are_resolved_too():
-    customers = [f"c{number}" for number in range(MAX_PER_FAULT + 5)]
-    scene = CatchUpScene(customers)
-    scene.until(15, 10)
-    failed = [
-        (scene.state.with_input(scene.state.active[scene.active()[0]]).overrides, scene.fail()) for _ in customers
-    ]
-    scene.wait(60)
-    for overrides, run in failed:
-        scene.succeed(retry(scene, run, 15, overrides.args[0]))
-    assert scene.ends() == RESOLVED
+def test_latest_cause_is_the_failed_retry_of_an_earlier_day():
+    scene, failed = failing_on(15, 16, last_day=16)
+    again = scene.fail(retry(scene, failed[0], 15))
+    assert scene.fault().subject == run_id_text(again)
+    assert scene.fault().text.endswith("; the latest failed at 2023-11-16T10:01:00+00:00")
 
 
 def test_extra_run_settles_nothing_and_says_so():
@@ -84,34 +84,37 @@ def test_extra_run_settles_nothing_and_says_so():
     assert scene.ends() == []
 
 
-def test_skip_is_a_fault_until_the_leaders_runs_have_succeeded():
+def test_skip_is_a_fault_without_an_alert_until_the_leaders_runs_have_succeeded():
     scene = CatchUpScene()
     scene.down_until(18)
-    assert scene.fault().text.endswith("; 4 times since 2023-11-15 are missing, and slimjobs is making them up")
+    assert scene.fault().text == (
+        "4 runs are missing since 2023-11-15T09:00:00+00:00, for acme; "
+        "its run for 2023-11-18T09:00:00+00:00 was skipped because the service was down; all are under way"
+    )
     assert scene.fault().remedy == "wait, or see their runs: slimjobs list dump"
     scene.wait(120)
-    assert scene.alerts("Began")[0]["Text"] == scene.fault().text
     scene.work_off()
-    assert scene.ends() == RESOLVED
+    assert scene.faults() == []
+    assert scene.ends() == []
+    assert scene.alerts("Began") == []
 
 
 def test_fault_tells_how_many_of_its_times_are_being_made_up():
     scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=2 * DAY))
     scene.down_until(19)
-    assert scene.fault().text.endswith(
-        "; 5 times since 2023-11-15 are missing, and slimjobs is making up 2 of them" + TOO_OLD
-    )
+    assert scene.states() == ["Missing"] * 3 + ["UnderWay"] * 2
+    assert scene.fault().text.startswith("5 runs are missing since 2023-11-15T09:00:00+00:00")
+    assert scene.fault().text.endswith("; 2 are under way" + TOO_OLD)
 
 
-@pytest.mark.parametrize("customers", [1, 6])
-def test_skip_whose_make_up_fails_does_not_end(customers):
-    """Only three skips of a job are known by their keys."""
-    scene = CatchUpScene([f"c{number}" for number in range(customers)])
+def test_skip_whose_make_up_fails_does_not_end():
+    scene = CatchUpScene()
     scene.down_until(16)
     scene.wait(120)
     scene.work_off(failing=[15])
     scene.wait(3 * HOUR)
-    assert [each.data["EndedCount"] for each in scene.messages] == [0] * len(scene.messages)
+    assert [each["Kind"] for each in scene.alerts("Began")] == ["RunFailed"]
+    assert scene.ends() == []
 
 
 def test_failure_is_not_resolved_while_a_skipped_time_is_missing():
@@ -121,22 +124,22 @@ def test_failure_is_not_resolved_while_a_skipped_time_is_missing():
     scene.wait(2 * HOUR)
     assert scene.ends() == []
     scene.succeed(make_up(scene, 16))
-    assert scene.ends() == RESOLVED * 2
+    assert scene.ends() == RESOLVED
 
 
-def test_failure_of_a_schedule_with_replace_is_not_resolved_while_it_counts_the_time_of_another():
+def test_success_of_a_schedule_with_replace_does_not_resolve_the_time_of_another():
     scene = CatchUpScene(job=NO_WINDOW)
     scene.down_until(15)
     subscribe(scene, daily("bolt", "0 13,15 * * *", concurrency=ConcurrencyPolicy.REPLACE))
     scene.until(15, 14)
     scene.fail()
     scene.until(15, 16)
-    assert [each["Kind"] for each in scene.alerts("Began")] == ["ScheduleSkipped", "RunFailed"]
+    assert scene.fault().missing == 2
     scene.succeed()
     scene.wait(2 * HOUR)
     assert scene.ends() == []
     scene.succeed(make_up(scene, 15))
-    assert scene.ends() == RESOLVED * 2
+    assert scene.ends() == RESOLVED
 
 
 def remove(scene):
@@ -157,6 +160,10 @@ def cancel_one(scene):
     scene.succeed(make_up(scene, 16))
 
 
+def pause(scene):
+    scene.send(commands.PauseSchedule("dump", ACME, True, internal=True))
+
+
 def end_earlier(scene):
     subscribe(scene, daily(not_after="2023-11-15"))
     scene.succeed(make_up(scene, 15))
@@ -165,12 +172,12 @@ def end_earlier(scene):
 @pytest.mark.parametrize(
     ("action", "reason"),
     [
-        (remove, "its schedule was removed"),
-        (dismiss, "it was dismissed"),
-        (dismiss_without_the_key, "it was dismissed"),
-        (cancel_one, "the run of a missing time was cancelled"),
-        (end_earlier, "its schedule's NotBefore or NotAfter was changed"),
-        (lambda scene: scene.send(commands.PauseSchedule("dump", ACME, True, True)), "its schedule was paused"),
+        (remove, r"2 runs are given up \(.*: its schedule or job was removed\)"),
+        (dismiss, r"2 runs are given up \(.*: dismissed\)"),
+        (dismiss_without_the_key, r"1 run is given up \(.*: dismissed\)"),
+        (cancel_one, r"1 run is given up \(.*2023-11-15T09.*: cancelled or deleted\)"),
+        (end_earlier, r"1 run is given up \(.*2023-11-16T09.*: no longer due, by NotBefore or NotAfter\)"),
+        (pause, f"2 runs are missing in paused schedules, such as {schedule_id_text(ACME)}"),
     ],
 )
 def test_fault_is_closed_if_a_time_is_given_up(action, reason):
@@ -180,19 +187,19 @@ def test_fault_is_closed_if_a_time_is_given_up(action, reason):
     action(scene)
     ((outcome, why),) = scene.ends()
     assert outcome == "Closed"
-    assert why.startswith(reason)
+    assert re.fullmatch(reason, why)
 
 
-def test_removal_of_one_customer_does_not_close_the_skip_of_another():
+def test_fault_ends_after_the_last_item_and_names_only_the_removed_customer():
     scene = CatchUpScene(("acme", "bolt"), job=NO_WINDOW)
     scene.down_until(15)
     scene.wait(120)
     bolt = scene.schedule(1)
     scene.send(commands.RemoveSchedule("dump", bolt, internal=True))
+    assert scene.ends() == []
     scene.succeed(make_up(scene, 15))
-    scene.wait(300)
-    outcomes = {each["Key"].split("/")[-1]: each["Outcome"] for each in scene.alerts("Ended")}
-    assert outcomes == {schedule_id_text(ACME): "Resolved", schedule_id_text(bolt): "Closed"}
+    name = f"{schedule_id_text(bolt)} for 2023-11-15T09:00:00+00:00"
+    assert scene.ends() == [("Closed", f"1 run is given up ({name}: its schedule or job was removed)")]
 
 
 def test_doubled_count_of_times_is_sent_before_the_daily_message():
@@ -201,8 +208,8 @@ def test_doubled_count_of_times_is_sent_before_the_daily_message():
         scene.until(15, hour + 0.1)
         scene.fail()
     scene.wait(HOUR // 2)
-    texts = [each["Text"].partition("; ")[2] for each in (*scene.alerts("Began"), *scene.alerts("Ongoing"))]
-    assert [int(each.split()[0]) for each in texts] == [1, 2, 4, 8]
+    assert len(scene.alerts("Began")) == 1
+    assert [int(each["Text"].split()[0]) for each in scene.alerts("Ongoing")] == [2, 4, 8]
 
 
 def test_second_outage_is_sent_although_the_first_skip_is_open():
@@ -211,34 +218,7 @@ def test_second_outage_is_sent_although_the_first_skip_is_open():
     scene.wait(600)
     scene.down_until(15, 5.5)
     scene.wait(600)
-    assert "5 times since" in scene.alerts("Ongoing")[-1]["Text"]
-
-
-def test_fault_names_for_and_dismiss_once_the_history_may_lack_its_times():
-    scene, _ = failing_on(15, last_day=15, job=NO_WINDOW, retention_days=2)
-    assert "--for TIME" not in scene.fault().remedy
-    scene.down_until(19)
-    target = f"dump/{schedule_id_text(ACME)}"
-    for entry in scene.entries():
-        assert f"slimjobs schedule run {target} --for TIME" in entry.remedy
-        assert entry.remedy.endswith(f"slimjobs dismiss {target}")
-
-
-def test_command_has_every_day_although_a_change_of_zone_has_put_them_out_of_order():
-    scene = CatchUpScene(())
-    subscribe(scene, replace(daily(expression="0 0,10 * * *"), time_zone="Asia/Tokyo"))
-    scene.until(15, 2)
-    scene.fail()  # 10:00 on the 15th
-    subscribe(scene, replace(daily(expression="0 0,20 * * *"), time_zone="Pacific/Honolulu"))
-    scene.until(15, 7)
-    scene.fail()  # 20:00 on the 14th
-    scene.until(15, 11)
-    scene.fail()
-    assert "schedule run --from 2023-11-14 --to 2023-11-15 dump" in scene.fault().remedy
-
-
-def test_job_without_the_key_has_no_gauge():
-    assert CatchUpScene(job=JOB).gauge() is None
+    assert scene.alerts("Ongoing")[-1]["Text"].startswith("5 runs are missing")
 
 
 @pytest.mark.parametrize(("outage_days", "missing"), [(0, 5), (20, 25)])
@@ -255,15 +235,16 @@ def test_deployment_that_drops_the_key_for_a_while_erases_no_missing_time(outage
     assert scene.gauge() == missing - 1
 
 
-def test_times_from_before_the_key_are_a_lower_bound_and_their_end_names_those_without_a_run():
+def test_of_the_times_from_before_the_key_only_the_first_and_the_last_are_items():
     scene = CatchUpScene(job=JOB)
     scene.down_until(19)
     scene.wait(120)
+    assert scene.gauge() == 1
     deploy(scene, NO_WINDOW)
-    assert scene.fault().text.endswith("; at least 2 times since 2023-11-15 are missing" + TOO_OLD)
+    assert [each.instant for each in scene.missing()] == [at(15), at(19)]
     scene.succeed(make_up(scene, 15))
     scene.succeed(make_up(scene, 19))
-    assert scene.ends() == [("Resolved", "3 times since 2023-11-16 got no run of their own")]
+    assert scene.ends() == RESOLVED
 
 
 def test_room_of_a_schedule_does_not_visit_every_job_for_each_skip(monkeypatch):

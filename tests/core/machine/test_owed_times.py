@@ -36,9 +36,8 @@ def retry(scene, run, *args):
 
 def assert_make_up_is_the_remedy(scene, entry):
     (schedule,) = (each for each in scene.state.schedules.of("dump") if each.plan != USERS)
-    assert (
-        entry.remedy == f"slimjobs schedule run dump/{schedule_id_text(schedule.schedule)} --for 2023-11-15T02:00:00Z"
-    )
+    assert entry.remedy == "slimjobs retry --missing dump"
+    assert [(each.schedule, each.instant) for each in scene.missing()] == [(schedule, FIRST_ORDERS)]
     first, repeated = (
         scene.send(commands.RunSchedule("dump", schedule.schedule, scene.new_id(), True, instant=FIRST_ORDERS))
         for _ in range(2)
@@ -162,9 +161,10 @@ def test_scheduled_failure_outlasts_the_retention_and_an_unscheduled_one_does_no
     scene.fail(scene.trigger(job="other"))
     scene.wait(30 * DAY - 1)
     assert scene.faults() == [*FAILED, ("RunFailed", "other")]
-    scene.wait(2)
+    scene.wait(2 * MINUTE)
     (entry,) = scene.entries()
     assert entry.job == "dump"
+    assert entry.dismiss_command == f"slimjobs dismiss dump/{schedule_id_text(scene.schedule())}"
     assert_make_up_is_the_remedy(scene, entry)
 
 
@@ -222,20 +222,22 @@ def skipped(**settings):
 
 
 @pytest.mark.parametrize("end", [commands.CancelRun, lambda run, internal: commands.DeleteRun("dump", run, internal)])
-def test_skip_is_hidden_only_while_a_run_by_hand_is_under_way(end):
+def test_skip_is_under_way_only_while_a_run_by_hand_is_unfinished(end):
     scene = skipped()
     run = scene.trigger("orders", internal=False)
-    assert (scene.faults(), scene.metric()) == ([], 0)
+    assert scene.states() == ["UnderWay"]
     scene.send(end(run, False))
+    assert scene.states() == ["Missing"]
     assert (scene.faults(), scene.metric()) == (SKIPPED, 1)
 
 
-def test_skip_comes_back_if_the_next_run_fails():
+def test_skip_and_the_failure_of_the_next_run_are_one_item():
     scene = skipped()
     scene.wait(DAY)
-    assert scene.faults() == []
-    scene.fail()
-    assert scene.faults() == FAILED + SKIPPED
+    assert scene.states() == ["UnderWay"]
+    failed = scene.fail()
+    assert scene.faults() == FAILED
+    assert [(each.run, each.since, each.state) for each in scene.missing()] == [(failed, FIRST_ORDERS, "Missing")]
     scene.wait(DAY)
     scene.succeed()
     assert scene.entries() == ()
@@ -286,7 +288,7 @@ def test_dismissal_settles_failures_and_skips_but_not_later_ones():
     scene = orders_failed()
     scene.outage(DAY)
     scene.fail(scene.trigger())
-    assert scene.faults() == FAILED + SKIPPED * 2
+    assert [each.missing for each in scene.entries()] == [3]
     scene.send(commands.DismissJob("dump", True))
     assert (scene.entries(from_history=(failure_entry("dump", "a" * 16, MIDNIGHT_MS),)), scene.metric()) == ((), 0)
     scene.fail(next_orders(scene))

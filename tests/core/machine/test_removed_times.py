@@ -22,15 +22,6 @@ def edited_during_outage(schedules, job=CATCHING_UP):
     return scene
 
 
-def end_of_fault(scene):
-    scene.wait(300)
-    return [
-        (each["Outcome"], each["Text"].partition("; ")[2])
-        for each in scene.alerts("Ended")
-        if each["Key"] == "ScheduleSkipped/dump"
-    ]
-
-
 def test_schedules_that_both_get_a_zone_make_up_their_days():
     scene = edited_during_outage([replace(each, time_zone="Europe/Paris") for each in TWO])
     scene.work_off()
@@ -56,12 +47,13 @@ def test_times_without_a_successor_stay_a_fault_until_the_job_is_dismissed(sched
     assert scene.fault().text == (
         "a removed schedule has left 6 missing times: 2023-11-15T06:00:00+00:00 to 2023-11-17T10:00:00+00:00"
     )
+    assert scene.fault().remedy.endswith("run a present schedule with --for; then: slimjobs dismiss dump")
     assert scene.gauge() == 6
     assert restore(snapshot_frames(scene.state)).removed_times == scene.state.removed_times
-    assert end_of_fault(scene) == []
+    assert scene.ends() == []
     scene.send(commands.DismissJob("dump", internal=True))
     assert scene.faults() == []
-    assert end_of_fault(scene) == [("Closed", "it was dismissed, and its work was not done")]
+    assert scene.ends() == [("Closed", "6 runs are given up (dismissed)")]
 
 
 def test_make_ups_that_are_under_way_still_count():
@@ -72,7 +64,7 @@ def test_make_ups_that_are_under_way_still_count():
     assert scene.gauge() == 3
     scene.work_off()
     assert scene.faults() == []
-    assert end_of_fault(scene) == [("Resolved", "")]
+    assert scene.ends() == [("Resolved", "")]
 
 
 def test_run_that_fails_after_the_removal_leaves_its_time_missing():
@@ -101,7 +93,7 @@ def test_removal_of_the_job_gives_its_times_up():
     scene.jobs = {}
     scene.declare([])
     assert scene.faults() == []
-    assert [outcome for outcome, _ in end_of_fault(scene)] == ["Closed"]
+    assert [outcome for outcome, _ in scene.ends()] == ["Closed"]
 
 
 def test_without_the_key_a_removal_gives_the_times_up():

@@ -142,12 +142,12 @@ def test_run_keeps_the_defaults_with_which_it_was_triggered(days, expected):
     assert scene.faults() == expected
 
 
-def test_skip_is_hidden_while_the_tries_of_a_run_by_hand_are_under_way():
+def test_skip_is_under_way_during_all_tries_of_a_run_by_hand():
     scene = skipped(parameters(DAYS="30"), dump(requeue=Requeue(1, 60)))
     run = scene.trigger()
-    assert scene.faults() == []
+    assert scene.states() == ["UnderWay"]
     scene.fail(run)
-    assert SKIPPED[0] not in scene.faults()
+    assert scene.states() == ["UnderWay"]
     scene.wait(5 * MINUTE)
     scene.succeed()
     assert scene.faults() == []

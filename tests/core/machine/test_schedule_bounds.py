@@ -227,7 +227,7 @@ def test_later_start_drops_the_owed_times_before_it():
     assert scene.faults() == []
 
 
-def test_alert_that_an_earlier_end_closes_says_so_and_has_no_remedy():
+def test_alert_that_an_earlier_end_closes_says_so_and_how_to_run_the_time_after_all():
     scene = AlertScene()
     subscribe(scene, report(deadline=10))
     scene.outage(10 * HOUR)
@@ -235,5 +235,5 @@ def test_alert_that_an_earlier_end_closes_says_so_and_has_no_remedy():
     subscribe(scene, report(deadline=10, not_after="2023-11-14"))
     [message] = scene.wait(2 * HOUR)
     [ended] = message.data["Ended"]
-    assert "NotBefore or NotAfter was changed" in ended["Text"]
-    assert not ended.get("Remedy")
+    assert "no longer due, by NotBefore or NotAfter" in ended["Text"]
+    assert ended["Remedy"].startswith("undo that change, then: slimjobs schedule run dump/")

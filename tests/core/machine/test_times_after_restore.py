@@ -44,11 +44,11 @@ def test_times_beyond_the_list_may_have_run_too(monkeypatch):
     assert row.unknown_count == 16
 
 
-def test_without_the_key_a_restore_leaves_a_failure_as_it_is():
+def test_without_the_key_a_failed_time_may_have_run_but_the_skipped_ones_are_not_owed():
     scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=None))
     scene.until(15, 10)
     scene.fail()
-    assert [each.cause for each in restored(scene, 17).owed.by_id[ACME].unmet()] == [Cause.FAILED]
+    assert [each.cause for each in restored(scene, 17).owed.by_id[ACME].unmet()] == [Cause.UNKNOWN]
 
 
 @pytest.mark.parametrize("hold", [hold_back, hold_back_catch_up])

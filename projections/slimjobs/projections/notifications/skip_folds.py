@@ -10,6 +10,7 @@ from slimjobs.projections.notifications.parameters import aliases_to_send
 from slimjobs.projections.notifications.tables import Notification, SkippedInstants
 from slimjobs.projections.state import State
 from slimjobs.projections.work import catch_up
+from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.owed import DEFERRED_SKIP_LEVEL, SkipNotification
 from slimjobs.projections.work.refusals import awaits_make_up
 from slimjobs.projections.work.unmet import Unmet
@@ -24,8 +25,10 @@ def notify_of_skip(state: State, event: ScheduleSkipped, given_up: Sequence[Unme
     owed = state.owed.by_id.get(event.schedule)
     if owed is not None:
         owed.skip_notification = None  # it was about an earlier time
-    if event.reason is SkipReason.PAUSED or not _subscribers(state, schedule.job):
+    if event.reason is SkipReason.PAUSED:
         return
+    if state.level < LIST_LEVEL and not _subscribers(state, schedule.job):
+        return  # from that level on, the list of missing work also needs to know when the leader gives the time up
     if event.instants:
         _notify_of_times_that_do_not_wait(state, event, given_up)
     elif owed is not None and state.level >= DEFERRED_SKIP_LEVEL and awaits_make_up(state, schedule):

@@ -89,7 +89,6 @@ _PADDING: Final = 0xFF  # each unused byte. Any instant or run is possible, but 
 _ROWS_START: Final = _LAST_OUTCOME.size
 _ROWS_BYTES: Final = ROWS_KEPT * _ROW.size
 _WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value, LedgerOutcome.MADE_UP.value})
-_MISSED: Final = (LedgerOutcome.NO_LEADER.value, LedgerOutcome.DEADLINE.value, LedgerOutcome.REFUSED.value)
 _DUE_OUTCOMES: Final = {
     each.value: each for each in LedgerOutcome if each not in (LedgerOutcome.MADE_UP, LedgerOutcome.PASSED_OVER)
 }
@@ -136,16 +135,6 @@ def latest(ledger: bytes) -> tuple[LedgerOutcome | None, int]:
             made_up += (instant,)
         start -= _ROW.size
     return None, NEVER
-
-
-def latest_missed(ledger: bytes) -> tuple[int, int] | None:
-    """The first and last instant of the newest skip for an outage, a deadline or a refusal. It decodes no other row."""
-    outcomes = ledger[_ROWS_START + _OUTCOME_OFFSET :: _ROW.size]
-    number = max(map(outcomes.rfind, _MISSED))
-    if number < 0:
-        return None
-    low, high, _, _, last = _ROW.unpack_from(ledger, _ROWS_START + number * _ROW.size)
-    return high << 32 | low, int.from_bytes(last)
 
 
 def all_passed_over(ledger: bytes) -> Iterator[int]:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import enum
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from functools import reduce
 from heapq import merge
 from typing import Final, NamedTuple
@@ -27,7 +27,7 @@ from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.failed_run_folds import OWN_TIME, is_unfinished, list_of, name_digest
 from slimjobs.projections.work.failed_runs import NO_RUN, Failed, FailedRuns, Field
 from slimjobs.projections.work.owed import Owed
-from slimjobs.projections.work.refusals import awaits_make_up
+from slimjobs.projections.work.refusals import is_notification_deferred
 from slimjobs.projections.work.unmet import END_OF_TIME, LISTED_WITHOUT_KEY, MISSED, MISSING, Cause, Unmet
 
 MAX_NAMED: Final = 3
@@ -119,9 +119,13 @@ class Summary(NamedTuple):
     failing_schedules: int = 0
     removed: int = 0
     """The part of `counted` that removed schedules have left."""
+    removed_period: tuple[int, int] | None = None
+    """Its first and its last time."""
     since: int = END_OF_TIME
     latest: tuple[Item, ...] = ()
     """The newest item of each of a few schedules or runs, the newest first."""
+    last_failure: Item | None = None
+    """The newest whose run has failed. It may be an earlier time of a schedule that is one item."""
     first_paused: Schedule | None = None
     has_failure: bool = False
     """A run has failed, or a follow-up was dropped."""
@@ -156,8 +160,10 @@ class Summary(NamedTuple):
             schedules=self.schedules + other.schedules,
             failing_schedules=self.failing_schedules + other.failing_schedules,
             removed=self.removed + other.removed,
+            removed_period=self.removed_period or other.removed_period,
             since=min(self.since, other.since),
             latest=tuple(sorted(self.latest + other.latest, key=_newness, reverse=True)[:MAX_NAMED]),
+            last_failure=_newest(self.last_failure, other.last_failure),
             first_paused=self.first_paused or other.first_paused,
             has_failure=self.has_failure or other.has_failure,
             has_newer_success=self.has_newer_success or other.has_newer_success,
@@ -175,6 +181,10 @@ def _newness(item: Item) -> int:
     return item.at
 
 
+def _newest(*items: Item | None) -> Item | None:
+    return max(filter(None, items), key=_newness, default=None)
+
+
 # Failed runs --------------------------------------------------------------------------------------------------------
 
 
@@ -184,29 +194,29 @@ class RunScope(NamedTuple):
     since: int = 0
     with_default: bool = True
     """For a name without a definition: also its runs in the list of `Default`, whose fault they belong to."""
-    all_names: bool = True
-    """For `Default`: the runs of all its names."""
+    names: Container[bytes] | None = None
+    """For `Default`: only the runs whose `name_digest` is one of these."""
 
 
 ALL_RUNS: Final = RunScope()
 
 
-def _lists(state: State, job: str, scope: RunScope) -> Iterator[tuple[FailedRuns, bytes | None]]:
-    """The lists that have the job's runs, each with the `name` of those, or None if all are."""
-    yield list_of(state, job), None if scope.all_names or job != DEFAULT_DEFINITION else name_digest(job)
+def _lists(state: State, job: str, scope: RunScope) -> Iterator[tuple[FailedRuns, Container[bytes] | None]]:
+    """The lists that have the job's runs, each with the `name`s of those, or None if all are."""
+    yield list_of(state, job), scope.names if job == DEFAULT_DEFINITION else None
     if scope.with_default and job not in state.current and job != DEFAULT_DEFINITION:
-        yield list_of(state, DEFAULT_DEFINITION), name_digest(job)
+        yield list_of(state, DEFAULT_DEFINITION), (name_digest(job),)
 
 
-def _entries(row: FailedRuns, name: bytes | None, after: tuple[int, RunId]) -> Iterator[Failed]:
+def _entries(row: FailedRuns, names: Container[bytes] | None, after: tuple[int, RunId]) -> Iterator[Failed]:
     found = row.entries(row.position_after(*after))
-    return found if name is None else (each for each in found if each.name == name)
+    return found if names is None else (each for each in found if each.name in names)
 
 
 def items_of_runs(state: State, job: str, scope: RunScope = ALL_RUNS, after: Position = START) -> Iterator[Item]:
     """Oldest first. A run that fails again moves its item to the end."""
     start = max((scope.since, NO_RUN), (after[1], RunId(after[2])))
-    found = merge(*(_entries(row, name, start) for row, name in _lists(state, job, scope)))
+    found = merge(*(_entries(row, names, start) for row, names in _lists(state, job, scope)))
     return (_item_of_run(state, job, each) for each in found)
 
 
@@ -219,9 +229,9 @@ def find_item(state: State, job: str, item_id: str, scope: RunScope = ALL_RUNS) 
     if schedule is not None and schedule.job == job:
         found = next(items_of_schedule(state, schedule, int(instant or 0)), None)
         return found if found is not None and found.id == item_id else None
-    for row, name in _lists(state, job, scope) if text == item_id else ():
+    for row, names in _lists(state, job, scope) if text == item_id else ():
         for entry in map(row.at, row.find(Field.RUN, run)):
-            if name in (None, entry.name) and entry.at >= scope.since:
+            if (names is None or entry.name in names) and entry.at >= scope.since:
                 return _item_of_run(state, job, entry)
     return None
 
@@ -244,18 +254,18 @@ def _item_of_run(state: State, job: str, entry: Failed) -> Item:
 
 
 def summary_of_runs(state: State, job: str, scope: RunScope = ALL_RUNS) -> Summary:
-    summaries = (_summary_of_list(state, job, row, name, scope.since) for row, name in _lists(state, job, scope))
+    summaries = (_summary_of_list(state, job, row, names, scope.since) for row, names in _lists(state, job, scope))
     return reduce(Summary.plus, summaries)
 
 
-def _summary_of_list(state: State, job: str, row: FailedRuns, name: bytes | None, since: int) -> Summary:
-    counted = row.counted if name is None and row.counted_until >= since else 0
+def _summary_of_list(state: State, job: str, row: FailedRuns, names: Container[bytes] | None, since: int) -> Summary:
+    counted = row.counted if names is None and row.counted_until >= since else 0
     total = 0
     under_way = 0
     unknown = 0
     first = row.counted_since if counted else END_OF_TIME
     last = deque[Failed](maxlen=MAX_NAMED)
-    for entry in _entries(row, name, (since, NO_RUN)) if row.packed else ():
+    for entry in _entries(row, names, (since, NO_RUN)) if row.packed else ():
         if entry.next_run != NO_RUN and is_unfinished(state, entry.next_run):
             under_way += 1
         else:
@@ -265,13 +275,15 @@ def _summary_of_list(state: State, job: str, row: FailedRuns, name: bytes | None
         last.append(entry)
     if not (total or counted):
         return NOTHING
+    latest = tuple(_item_of_run(state, job, each) for each in reversed(last))
     return Summary(
         total=total + counted,
         under_way=under_way,
         unknown=unknown,
         counted=counted,
         since=first,
-        latest=tuple(_item_of_run(state, job, each) for each in reversed(last)),
+        latest=latest,
+        last_failure=next((each for each in latest if each.cause is ItemCause.FAILED), None),
         has_failure=True,
         has_newer_success=row.succeeded_at >= first,
         is_catching_up=False,
@@ -306,7 +318,7 @@ def _only_item(state: State, schedule: Schedule, owed: Owed) -> Item | None:
     if first is None or latest is None:
         return None
     next_run = _run_that_does(state, owed, latest.last_time)
-    is_under_way = next_run is not None or awaits_make_up(state, schedule)
+    is_under_way = next_run is not None or is_notification_deferred(state, schedule)  # the leader still tries
     return _item(schedule, latest, first.first_time, next_run, is_under_way=is_under_way)
 
 
@@ -356,7 +368,7 @@ def _summary_of_item(state: State, schedule: Schedule, owed: Owed) -> Summary:
     if item is None:
         return NOTHING
     is_under_way = item.state is ItemState.UNDER_WAY
-    has_failure = owed.has(Cause.FAILED)
+    failure = owed.failure
     pending = owed.pending_from(item.instant or 0)
     next_due = END_OF_TIME if schedule.next_due == NEVER else schedule.next_due
     return Summary(
@@ -365,10 +377,11 @@ def _summary_of_item(state: State, schedule: Schedule, owed: Owed) -> Summary:
         unknown=item.may_have_run and not is_under_way,
         of_schedules=1,
         schedules=1,
-        failing_schedules=has_failure,
+        failing_schedules=failure is not None,
         since=item.since,
         latest=(item,),
-        has_failure=has_failure,
+        last_failure=failure and _item(schedule, failure, item.since, item.next_run, is_under_way=is_under_way),
+        has_failure=failure is not None,
         is_catching_up=is_under_way and not owed.has(Cause.FAILED, Cause.UNKNOWN),
         next_chance=0 if is_under_way else next_due,
         under_way_until=0 if pending is None else pending.instant,
@@ -381,8 +394,10 @@ def _summary_of_times(state: State, schedule: Schedule, owed: Owed, window: int)
         return NOTHING
     total = owed.missing_count
     under_way = owed.count_in_progress()
-    failure = owed.failure
-    latest = failure or owed.latest(_LISTED_WITH_KEY)
+    failed = entries.failed_last(owed.packed_unmet)
+    failure = failed and _item_of_time(schedule, owed, failed)
+    last_time = owed.latest(_LISTED_WITH_KEY)
+    latest = _newest(failure, last_time and _item_of_time(schedule, owed, last_time))
     return Summary(
         total=total,
         under_way=under_way,
@@ -392,7 +407,8 @@ def _summary_of_times(state: State, schedule: Schedule, owed: Owed, window: int)
         schedules=1,
         failing_schedules=failure is not None,
         since=first.first_time,
-        latest=() if latest is None else (_item_of_time(schedule, owed, latest),),
+        latest=() if latest is None else (latest,),
+        last_failure=failure,
         has_failure=failure is not None,
         is_catching_up=under_way == total and not owed.has(Cause.FAILED, Cause.UNKNOWN),
         exceeds_window=under_way < total and _exceeds_window(state, owed, window),
@@ -417,6 +433,7 @@ def summary_of_removed(state: State, job: str) -> Summary:
         counted=count,
         of_schedules=count,
         removed=count,
+        removed_period=(times.first, times.last),
         since=times.first,
         is_catching_up=False,
         next_chance=END_OF_TIME,

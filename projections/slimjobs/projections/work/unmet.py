@@ -11,6 +11,7 @@ import struct
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator
 from itertools import starmap
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
@@ -21,6 +22,7 @@ _ENTRY: Final = struct.Struct(">QB10sq?")
 _INSTANT: Final = struct.Struct(">Q")
 _INSTANT_AND_CAUSE: Final = struct.Struct(">QB19x")
 _INSTANT_CAUSE_AND_RUN: Final = struct.Struct(">QB10s9x")
+_ENDED_AT_AND_INSTANT: Final = itemgetter(3, 0)
 _NO_RUN: Final = bytes(RUN_ID_BYTES)
 
 ENTRY_BYTES: Final = _ENTRY.size
@@ -137,6 +139,14 @@ def first_of(packed: bytes, wanted: Collection[Cause]) -> Unmet | None:
 
 def last_of(packed: bytes, wanted: Collection[Cause]) -> Unmet | None:
     return _at_position(packed, max(map(causes(packed).rfind, wanted)))
+
+
+def failed_last(packed: bytes) -> Unmet | None:
+    """The entry whose run has failed most recently. After a failed retry, that need not be the latest time."""
+    if Cause.FAILED not in causes(packed):
+        return None
+    failed = (row for row in _ENTRY.iter_unpack(packed) if row[1] == Cause.FAILED)
+    return _to_unmet(*max(failed, key=_ENDED_AT_AND_INSTANT))
 
 
 def of_run(packed: bytes, run: RunId) -> Unmet | None:

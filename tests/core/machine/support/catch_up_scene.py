@@ -71,6 +71,7 @@ class CatchUpScene(AlertScene):
         return [entry for each in self.messages for entry in each.data.get(name, ())]
 
     def ends(self):
-        """The outcome and the reason of each fault that has ended."""
+        """The outcome of each fault that has ended, and for a closed one the reason."""
         self.wait(300)
-        return [(each["Outcome"], each["Text"].partition("; ")[2]) for each in self.alerts("Ended")]
+        ended = self.alerts("Ended")
+        return [(each["Outcome"], each["Text"] if each["Outcome"] == "Closed" else "") for each in ended]

@@ -1,13 +1,16 @@
 """One node whose runs go on until the test ends them, for following its list of what needs attention over days."""
 
+from collections import Counter
 from itertools import count
 
 from msgspec.structs import replace
 
 from slimjobs.core import ports
 from slimjobs.core.decide import commands
+from slimjobs.core.machine.attention.missing_work import MissingWork
 from slimjobs.core.machine.requests.queries import ShowAttention, ShowCluster, ShowGauges
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.schedules import Plan
@@ -146,13 +149,30 @@ class Scene:
         return self.world.value_of(token)
 
     def entries(self, viewer=ADMINISTRATOR, from_history=()):
-        """Also checks that a snapshot of the state loses nothing."""
+        """Also checks that a snapshot of the state loses nothing, and that each job's sums agree with its items."""
+        for job in MissingWork(self.state, ADMINISTRATOR).jobs():
+            self.missing(job)
         restored = restore(snapshot_frames(self.state))
         assert (restored.work, restored.owed.by_id) == (self.state.work, self.state.owed.by_id)
         assert state_hash(restored) == state_hash(self.state)
         cluster = self._ask(ShowCluster())
         query = ShowAttention(from_history, cluster.findings, holdups=cluster.holdups, **viewer.as_fields())
         return self._ask(query).entries
+
+    def missing(self, job="dump"):
+        """The job's items. Also checks their sums."""
+        work = MissingWork(self.state, ADMINISTRATOR)
+        items = list(work.items(job))
+        summary = at_once(work.summary(job))
+        states = Counter(each.state for each in items)
+        assert summary.total == len(items) - states["Paused"] + summary.counted
+        assert summary.under_way == states["UnderWay"]
+        assert summary.unknown == sum(each.may_have_run and each.state == "Missing" for each in items)
+        assert summary.paused >= states["Paused"]  # it includes counted ones
+        return items
+
+    def states(self, job="dump"):
+        return [each.state for each in self.missing(job)]
 
     def faults(self, viewer=ADMINISTRATOR):
         return [(each.kind, each.job) for each in self.entries(viewer) if each.is_fault]

@@ -47,7 +47,7 @@ def failure_items(
         job, summary = found
         if summary.total:
             failing.add(job)
-        describe = partial(missing_entry, job, summary, remedies, with_aliases=True)
+        describe = partial(missing_entry, job, summary, remedies, with_details=True)
         at = summary.since if summary.newest is None else summary.newest.at
         yield AttentionItem(kind_of(summary), True, job, at, describe, missing=summary)
     only_in_history = unknown_jobs(state, jobs) - failing

@@ -13,13 +13,13 @@ from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.machine.attention.remedies import Remedies, make_up, retry_command
-from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.roles import EXTERNAL, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import SkipReason, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
-from slimjobs.projections.work.missing import Item, ItemCause, Summary
+from slimjobs.projections.work.missing import Item, ItemCause, ItemState, Summary
 
 SKIP_CAUSES: Final[dict[SkipReason | None, str]] = {
     SkipReason.NO_LEADER: " because the service was down",
@@ -42,27 +42,21 @@ def last_run_text(ended_at: int) -> str:
     return f"last run failed at {utc_offset_seconds(ended_at)}"
 
 
-def missing_entry(job: str, summary: Summary, remedies: Remedies, *, with_aliases: bool) -> AttentionEntry:
-    """The text of an alert is in the log, so it must have no aliases."""
-    state = remedies.state
+def missing_entry(job: str, summary: Summary, remedies: Remedies, *, with_details: bool) -> AttentionEntry:
+    """The text of an alert is in the log and goes to webhooks. So it has no details: aliases, or a refusal's words."""
     viewer = remedies.viewer
     newest = summary.newest
-    schedule = None if newest is None else newest.schedule
     lone = newest if summary.total == 1 else None
-    if lone is not None:
-        lead = _item_text(state, lone, viewer, is_lone=True)
-        at = lone.at
-    else:
-        lead = _many_text(state, summary, viewer, with_aliases=with_aliases and viewer.has_role)
-        at = summary.since
+    about = summary.last_failure if summary.has_failure else newest
+    text = "; ".join(_sentences(remedies.state, summary, viewer if with_details else EXTERNAL))
     entry = AttentionEntry(
         kind_of(summary),
         AttentionSeverity.FAULT,
-        "; ".join((lead, *_remarks(summary))),
-        _remedy(state, job, summary, remedies.kept_since),
+        text,
+        _remedy(job, summary, remedies),
         job=job,
-        subject=_subject(newest),
-        at=at,
+        subject="" if about is None else _subject(about),
+        at=summary.since if lone is None else lone.at,
         failing_schedules=summary.failing_schedules,
         missing=summary.total,
         under_way=summary.under_way,
@@ -70,31 +64,34 @@ def missing_entry(job: str, summary: Summary, remedies: Remedies, *, with_aliase
     )
     if not viewer.has_role:
         return entry
-    failing = next((each.schedule for each in summary.latest if each.cause is ItemCause.FAILED and each.schedule), None)
+    failures = (each for each in (summary.last_failure, *summary.latest) if each and each.cause is ItemCause.FAILED)
+    failing = next((each.schedule for each in failures if each.schedule), None)
+    can_repair_all = summary.repairable > 1 and remedies.state.level >= LIST_LEVEL
     return replace(
         entry,
-        alias="" if schedule is None else schedule.alias,
+        alias=about.schedule.alias if about and about.schedule else "",
         newest_failing="" if failing is None else failing.alias or schedule_id_text(failing.schedule),
-        make_up_command=repair_command(job) if summary.repairable > 1 else "",
-        dismiss_command=f"slimjobs dismiss {_narrowest(job, summary)}",
+        make_up_command=repair_command(job) if can_repair_all else "",
+        dismiss_command=f"slimjobs dismiss {_narrowest(job, summary, remedies.kept_since)}",
     )
 
 
-def _subject(newest: Item | None) -> str:
-    if newest is None or newest.cause is ItemCause.FOLLOW_UP_DROPPED:
-        return ""
-    if newest.run is not None and newest.cause is ItemCause.FAILED:
-        return run_id_text(newest.run)
-    return "" if newest.schedule is None else schedule_id_text(newest.schedule.schedule)
+def _subject(item: Item) -> str:
+    """Its failed run, or else its schedule."""
+    if item.run is not None and (item.cause is ItemCause.FAILED or item.schedule is None):
+        return run_id_text(item.run)
+    return "" if item.schedule is None else schedule_id_text(item.schedule.schedule)
 
 
-def _narrowest(job: str, summary: Summary) -> str:
+def _narrowest(job: str, summary: Summary, kept_since: int) -> str:
     """The job may have other work that is still wanted, also in paused schedules."""
     newest = summary.newest
-    if newest is not None and summary.total == 1:
-        return f"{job}/{_subject(newest) or newest.id}"
+    if newest is None:
+        return job
+    if summary.total == 1 and (newest.schedule is None or newest.at >= kept_since):
+        return f"{job}/{_subject(newest)}"
     is_of_one_schedule = summary.schedules == 1 and summary.of_schedules == summary.total and not summary.removed
-    if newest is not None and newest.schedule is not None and is_of_one_schedule:
+    if newest.schedule is not None and is_of_one_schedule:
         return f"{job}/{schedule_id_text(newest.schedule.schedule)}"
     return job
 
@@ -102,12 +99,52 @@ def _narrowest(job: str, summary: Summary) -> str:
 def _is_last_run(state: State, item: Item) -> bool:
     version = state.definition_for(item.job)
     last = None if version is None else state.work.of(version.name).failure
-    return last is not None and last.run == item.run
+    return item.cause is ItemCause.FAILED and last is not None and last.run == item.run
 
 
-def _item_text(state: State, item: Item, viewer: Rights, *, is_lone: bool) -> str:
+# The text -----------------------------------------------------------------------------------------------------------
+
+
+def _sentences(state: State, summary: Summary, viewer: Rights) -> Iterator[str]:
+    newest = summary.newest
+    failure = summary.last_failure
+    is_lone = summary.total == 1 and newest is not None
+    if not is_lone and summary.total > summary.removed:
+        yield _extent(summary, viewer)
+    if newest is not None:
+        yield _cause(state, newest, viewer, is_lone=is_lone)
+        if failure is not None and newest.cause is not ItemCause.FAILED:
+            yield f"a run failed at {utc_offset_seconds(failure.at)}"
+    if summary.under_way == summary.total:
+        yield "its work is under way" if is_lone else "all are under way"
+    elif summary.under_way:
+        yield f"{_count(summary.under_way, 'is', 'are')} under way"
+    if summary.unknown:
+        yield f"{'its work' if is_lone else summary.unknown} may have run before a restore"
+    if summary.counted > summary.removed:
+        yield f"{_count(summary.counted - summary.removed, 'is', 'are')} only counted"
+    if summary.removed_period is not None:
+        period = " to ".join(map(utc_offset_seconds, dict.fromkeys(summary.removed_period)))
+        yield f"a removed schedule has left {_count(summary.removed, 'missing time', 'missing times')}: {period}"
+    if summary.exceeds_window:
+        yield "slimjobs makes up no time that is older than CatchUpSeconds"
+    if summary.has_newer_success and summary.repairable:
+        yield "a newer run has succeeded, so a retry would run old input after it"
+        yield "if only the latest run matters, set AnySuccessCounts"
+
+
+def _extent(summary: Summary, viewer: Rights) -> str:
+    text = f"{_count(summary.total, 'run is', 'runs are')} missing since {utc_offset_seconds(summary.since)}"
+    aliases = [each.schedule.alias for each in summary.latest if each.schedule and each.schedule.alias]
+    if aliases and viewer.has_role:
+        more = summary.schedules - len(aliases)
+        return f"{text}, for {', '.join(aliases)}{f' and {more} more' if more else ''}"
+    return f"{text}, in {summary.schedules} schedules" if summary.schedules > 1 else text
+
+
+def _cause(state: State, item: Item, viewer: Rights, *, is_lone: bool) -> str:
     at = utc_offset_seconds(item.at)
-    instant = utc_offset_seconds(item.instant or item.at)
+    instant = item.instant or item.at
     match item.cause:
         case ItemCause.FAILED if is_lone and _is_last_run(state, item):
             return last_run_text(item.at)
@@ -120,61 +157,55 @@ def _item_text(state: State, item: Item, viewer: Rights, *, is_lone: bool) -> st
             detail = f": {dropped.detail.rstrip('.')}" if dropped and dropped.parent == item.parent else ""
             return f"a follow-up run could not be enqueued at {at}{detail}"
         case ItemCause.STOPPED:
-            return f"its run for {instant} was stopped"
+            return f"its run for {utc_offset_seconds(instant)} was stopped"
         case ItemCause.UNKNOWN:
-            return f"no success is recorded for {instant}"
-    earlier = f", and so were earlier ones since {utc_offset_seconds(item.since)}" if item.since < item.at else ""
-    return f"its run for {instant} was skipped{SKIP_CAUSES.get(item.skip_reason, '')}{earlier}"
-
-
-def _many_text(state: State, summary: Summary, viewer: Rights, *, with_aliases: bool) -> str:
-    text = f"{_count(summary.total, 'run is', 'runs are')} missing since {utc_offset_seconds(summary.since)}"
-    aliases = [each.schedule.alias for each in summary.latest if each.schedule and each.schedule.alias]
-    if aliases and with_aliases:
-        more = summary.schedules - len(aliases)
-        text += f", for {', '.join(aliases)}{f' and {more} more' if more else ''}"
-    elif summary.schedules > 1:
-        text += f", in {summary.schedules} schedules"
-    return text if summary.newest is None else f"{text}; {_item_text(state, summary.newest, viewer, is_lone=False)}"
-
-
-def _remarks(summary: Summary) -> Iterator[str]:
-    is_lone = summary.total == 1
-    if summary.under_way:
-        part = "it is" if is_lone else _count(summary.under_way, "is", "are")
-        yield f"{'all are' if summary.under_way == summary.total > 1 else part} under way"
-    if summary.unknown:
-        yield f"{'it' if is_lone else summary.unknown} may have run before a restore"
-    if summary.removed:
-        yield f"a removed schedule has left {_count(summary.removed, 'missing time', 'missing times')}"
-    if summary.counted > summary.removed:
-        yield f"{_count(summary.counted - summary.removed, 'is', 'are')} only counted"
-    if summary.exceeds_window:
-        yield "slimjobs makes up no time that is older than CatchUpSeconds"
-    if summary.has_newer_success and summary.repairable:
-        yield "a newer run has succeeded, so a retry would run old input after it (see AnySuccessCounts)"
+            return f"no success is recorded for {utc_offset_seconds(instant)}"
+    text = f"its run for {utc_offset_seconds(instant)} was skipped{SKIP_CAUSES.get(item.skip_reason, '')}"
+    if is_lone and item.since < instant:
+        return f"{text}; its work has been missing since {utc_offset_seconds(item.since)}"
+    return text
 
 
 def _count(number: int, singular: str, plural: str) -> str:
     return f"{number} {singular if number == 1 else plural}"
 
 
-def _remedy(state: State, job: str, summary: Summary, kept_since: int) -> str:
+# The remedy ---------------------------------------------------------------------------------------------------------
+
+
+def _remedy(job: str, summary: Summary, remedies: Remedies) -> str:
+    state, viewer, kept_since = remedies
     newest = summary.newest
+    lone = newest if summary.total == 1 else None
     if summary.under_way == summary.total:
-        return f"wait, or see their runs: slimjobs list {job}"
-    if not summary.repairable:
-        return f"check whether the work was done: slimjobs missing {job}"
-    if newest is None or summary.total > 1:
+        return f"wait, or see {'the run' if lone else 'their runs'}: slimjobs list {job}"
+    if lone is not None and summary.repairable and _is_last_run(state, lone) and lone.at >= kept_since:
+        return f"slimjobs show {_subject(lone)}"
+    if not viewer.has_role:
+        return f"ask an operator to run 'slimjobs missing {job}'"
+    if newest is None or not summary.repairable:
+        return _manual_repair(job, summary)
+    if lone is None and state.level >= LIST_LEVEL:
         return repair_command(job)
-    if newest.cause is ItemCause.FAILED and _is_last_run(state, newest) and newest.at >= kept_since:
-        return f"slimjobs show {_subject(newest)}"
-    return repeat_command(state, newest, kept_since)
+    needs_run = newest.state is ItemState.MISSING and not newest.may_have_run
+    return repeat_command(state, newest, kept_since) if needs_run else f"slimjobs missing {job}"
+
+
+def _manual_repair(job: str, summary: Summary) -> str:
+    """For the items that `retry --missing` leaves out."""
+    if summary.unknown:
+        return f"check whether the work was done: slimjobs missing {job}"
+    if summary.counted == summary.removed:
+        return f"check their work; if needed, run a present schedule with --for; then: slimjobs dismiss {job}"
+    if summary.of_schedules > summary.removed:
+        return f"repeat them with 'slimjobs schedule run {job} --from DAY --to DAY', then dismiss them"
+    return f"repeat them with 'slimjobs retry --job {job} --failed --since TIME', then dismiss them"
 
 
 def repeat_command(state: State, item: Item, kept_since: int) -> str:
-    """For a lone item. `kept_since`: the history has the runs that ended since then."""
-    if item.cause is ItemCause.FAILED and item.run is not None and not item.is_outdated and item.at >= kept_since:
+    """For one item. `kept_since`: the history has the runs that ended since then."""
+    has_run = item.cause is not ItemCause.FOLLOW_UP_DROPPED and item.at >= kept_since
+    if item.run is not None and has_run and not item.is_outdated:
         return retry_command(item.job, item.run)
     if state.level < LIST_LEVEL and item.schedule is not None and item.instant is not None:
         return make_up(item.schedule, item.instant)  # the other command needs that level

@@ -11,6 +11,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right, Rights
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import missing
+from slimjobs.projections.work.failed_run_folds import name_digest
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.missing import NOTHING, START, Item, Position, RunScope, Summary
 
@@ -58,7 +59,7 @@ class MissingWork:
                 yield from self._budget.spend()
                 continue
             own = missing.summary_of_schedule(state, schedule)
-            if own.newest is None or _is_in_scope(own.newest, scope):
+            if all(_is_in_scope(each, scope) for each in (own.newest, own.last_failure) if each):
                 total = total.plus(own)
             yield from self._budget.spend(_VISITS_PER_SUMMARY + owed.entry_count // _ENTRIES_PER_VISIT)
         of_runs = missing.summary_of_runs(state, job, scope._replace(since=max(scope.since, self._kept_since)))
@@ -102,7 +103,21 @@ class MissingWork:
         version = None if viewer.has_role else self._state.definition_for(job)
         private_until = None if version is None else self._state.work.of(version.name).private_until
         since = 0 if private_until is None else private_until + 1
-        return RunScope(since, all_names=viewer.sees_all_jobs or not viewer.has_role)
+        return RunScope(since, names=self._readable_names() if job == DEFAULT_DEFINITION else None)
+
+    def _readable_names(self) -> set[bytes] | None:
+        """The digests of the names under `Default` that the caller may read; None if it may read all.
+
+        The list has only digests, which no pattern can match. So this tries the names that are known elsewhere.
+        """
+        state = self._state
+        viewer = self._viewer
+        granted = () if viewer.grant is None else viewer.grant.jobs
+        if viewer.sees_all_jobs or "*" in granted:
+            return None
+        of_outcomes = (each.job for each in state.work.of(DEFAULT_DEFINITION).outcomes)
+        known = {DEFAULT_DEFINITION, *granted, *state.health.of(DEFAULT_DEFINITION).failing, *of_outcomes}
+        return set(map(name_digest, access.usable_jobs(state, viewer, Right.READ, known)))
 
 
 def _is_in_scope(item: Item, scope: RunScope) -> bool:

@@ -104,7 +104,10 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         is_triggered: bool,
     ) -> None:
         """Make `run` the job's last failure. If a webhook gets alerts, also count it as unreported."""
-        follows_quiet_day = job not in self.failures or run.ended_at - self.failures[job].last.ended_at >= DAY_MS
+        before = self.failures.get(job)
+        if before is None and len(self.failures) >= FAILING_JOBS_KEPT:  # its last one is older than all that are kept
+            before = next(iter(self.failures.values()))
+        follows_quiet_day = before is None or run.ended_at - before.last.ended_at >= DAY_MS
         row = self.failures.pop(job, None) or JobFailures(run)  # it is inserted again below, as the newest
         row.last = run
         row.parameters = parameters

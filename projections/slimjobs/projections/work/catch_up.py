@@ -101,11 +101,17 @@ def _room_to_add(state: State, schedule: ScheduleId, new_entries: int) -> int:
 
 def settle(state: State, schedule: ScheduleId, instant: int) -> None:
     """Settles what a success for this time has done. Without the key, that includes all earlier times."""
-    if not counts_every_time(state, schedule):
+    has_own_time = counts_every_time(state, schedule)
+    first = instant if has_own_time else 0
+    job = state.schedules.by_id[schedule].job
+    given_up_folds.note_done(
+        state, job, lambda each: each.schedule == schedule and first <= (each.instant or 0) <= instant
+    )
+    if not has_own_time:
         state.owed.settle(schedule, instant, state.level)
         return
     unmet = state.owed.by_id.get(schedule, Owed()).unmet_at(instant)
-    version = state.definition_for(state.schedules.by_id[schedule].job)
+    version = state.definition_for(job)
     if unmet is not None and unmet.run is not None and version is not None:
         state.work.of(version.name).settle(unmet.run)  # after a move, it may be for a later time than this success
     state.owed.settle_only(schedule, instant)

@@ -29,6 +29,8 @@ class NamedWork(msgspec.Struct, frozen=True, array_like=True, gc=False):
     alias: str = ""
     """The schedule may be gone when the message is written."""
     instant: int | None = None
+    work: bytes = b""
+    """For a run that no schedule owed, its `Failed.work`. A later success at that work has done it after all."""
 
 
 @added(LIST_LEVEL)

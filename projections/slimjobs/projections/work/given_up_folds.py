@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Final
 
 from slimjobs.eventlog.events.faults import failure_key
-from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.state import State
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
@@ -35,6 +35,26 @@ def note(state: State, job: str, count: int, named: Iterable[NamedWork], *, is_m
         row.named = (*row.named, *new)[:MAX_NAMED]
 
 
+def note_cancellation(state: State, job: str, work: NamedWork, *, is_lost: bool) -> None:
+    """For a run whose work is in no list. `is_lost`: no success has done that work, and no schedule still owes it."""
+    keys = [key for key, row in state.given_up.items() if work.run in row.retries]
+    if is_lost or keys:
+        note(state, job, 1, [work], is_missing=failure_key(job) in keys)
+
+
+def has_rows(state: State, job: str) -> bool:
+    return any(row.job == job for row in state.given_up.values())
+
+
+def note_done(state: State, job: str, is_done: Callable[[NamedWork], bool]) -> None:
+    """Work that was given up and then done needs no command, which would do it twice."""
+    for row in state.given_up.values():
+        if row.job == job:
+            kept = tuple(each for each in row.named if not is_done(each))
+            row.count -= len(row.named) - len(kept)
+            row.named = kept
+
+
 def note_retry(state: State, event: RunEnqueued) -> None:
     """People cancel a run that hangs, and then retry it."""
     for row in state.given_up.values():
@@ -56,7 +76,9 @@ def of_fault(state: State, job: str, key: str) -> GivenUpWork:
     older = state.undone.of(job, key)
     if older is None or not older.is_complete:
         return GivenUpWork(job, 1, (NamedWork(GivenUp.UNKNOWN),))
-    named = [NamedWork(GivenUp.UNKNOWN, each.next_run or each.run) for each in older.undone]
+    runs: list[RunId | None] = [each.next_run or each.run for each in older.undone]
+    unfinished = tuple(run for run in runs if run is not None and (run in state.active or run in state.queued))
+    named = [NamedWork(GivenUp.UNKNOWN, run) for run in runs if run not in unfinished]
     if older.given_up is not None:
         named.append(NamedWork(older.given_up))
-    return GivenUpWork(job, len(named), tuple(named[:MAX_NAMED]))
+    return GivenUpWork(job, len(named), tuple(named[:MAX_NAMED]), unfinished[:MAX_NAMED])

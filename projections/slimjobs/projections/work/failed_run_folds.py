@@ -278,9 +278,12 @@ def note_success(state: State, run: Run) -> None:
     version = state.versions[run.definition]
     after_failure = [name for name in version.definition.on_failure if name in state.failed_runs]
     row = state.failed_runs.get(version.name)
-    if row is None and not after_failure:
+    names = [name for name in {run.job, version.name} if given_up_folds.has_rows(state, name)]
+    if row is None and not after_failure and not names:
         return
     work = _work_of_run(state, run)
+    for name in names:
+        given_up_folds.note_done(state, name, lambda each: each.work == work.work)
     for name in after_failure:
         follow_ups = state.failed_runs[name]
         positions = follow_ups.find(Field.WORK, _work_of_follow_up(work, on_failure=True))
@@ -328,7 +331,10 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunFailed | runs.RunD
         if event.stays_owed and enqueued.requeues and not is_scheduled:  # so the failure before this try is final
             admission = state.next_admission if active is None else active.admission
             _join(state, name, work, _entry(work, enqueued.retry_of, state.at, admission))
-    given_up_folds.note(state, enqueued.job, 1, [NamedWork(GivenUp.CANCELLED, event.run)], is_missing=False)
+    is_still_owed = event.stays_owed and state.owed.schedule_of(event.run) is not None
+    is_lost = not (is_still_owed or state.owed.is_settled(event.run))
+    named = NamedWork(GivenUp.CANCELLED, event.run, work=work.work)
+    given_up_folds.note_cancellation(state, enqueued.job, named, is_lost=is_lost)
 
 
 def _give_up_at(state: State, name: str, field: Field, value: bytes) -> bool:
@@ -361,7 +367,8 @@ def expire(state: State, event: runs.FailuresExpired) -> None:
 def _give_up_positions(state: State, name: str, positions: list[int], reason: GivenUp) -> None:
     row = state.failed_runs.get(name)
     if row is not None:
-        named = (NamedWork(reason, None if each.is_dropped else each.run) for each in map(row.at, positions))
+        entries = map(row.at, positions)
+        named = (NamedWork(reason, None if each.is_dropped else each.run, work=each.work) for each in entries)
         given_up_folds.note(state, name, len(positions), named)
         if reason is GivenUp.DISMISSED:  # the history has the dismissal
             row.remove(positions)
@@ -422,6 +429,8 @@ def list_of(state: State, definition: str) -> FailedRuns:
     for failure in {each.run: each for each in state.work.of(definition).open_failures()}.values():
         owing = owing_schedules(state, failure.job) if failure.is_scheduled else ()
         if is_unfinished(state, failure.requeued_as) or any(owed.has(Cause.FAILED) for _, owed in owing):
+            continue
+        if state.deferred_failures.has_failure_of(failure.run):  # it waits for a newer run, as for a next try
             continue
         run = state.active_or_finished(failure.run)
         unknown = _Work(RunEnqueued(failure.run, failure.job, 0), _ANY_TIME + _digest(failure.run), NO_INPUT, NO_RUN)

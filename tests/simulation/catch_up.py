@@ -4,18 +4,20 @@ Six `customers` in four zones move their reports, change their input, bounds and
 down for hours or weeks, changes its leader, and has full queues, failing runs and wrong deployments. The key is changed
 and removed. In a third of the seeds an operator also cancels, dismisses and sends reports by hand.
 
-After each step, the model judges the faults, the gauge and the waiting times. At the end, an operator makes up the
-whole period, and then no time may be missing.
+After each step, the model judges the faults, the gauge and the waiting times. At the end, an operator repairs by the
+list, or in a third of the seeds makes up the whole period. Then no time may be missing.
 """
 
 import argparse
 import sys
 from collections import Counter
+from contextlib import suppress
 from datetime import date
 from functools import partial
 from random import Random
 from unittest import mock
 
+from slimjobs.core.decide.commands import MAX_REPETITIONS
 from slimjobs.core.machine.inputs import WebhooksLoaded
 from slimjobs.core.work.job_plan import plan_job
 from slimjobs.deploy.simulation.timeline import MILLISECOND
@@ -26,6 +28,7 @@ from tests.simulation.checkers.customer_model import DAY_MS, LONGEST_PERIOD_MS, 
 from tests.simulation.customers import EDITED, JOB, SKIPS_TO_OPS, Customers
 from tests.simulation.engine import chaos
 from tests.simulation.engine.cluster_world import EPOCH_MS
+from tests.simulation.engine.simulated_job import Interrupted, SimulatedJob
 from tests.simulation.incidents import FAST_MOVES_MS, MAX_COMMANDS, SUCCESS_SHARE, Incidents
 from tests.simulation.notifications import Receivers
 
@@ -35,6 +38,7 @@ WINDOWS_SECONDS = (6 * HOUR, 2 * DAY, 7 * DAY, 7 * DAY, 40 * DAY)
 SHORT_LIST = 9
 """The entries that a schedule has when other schedules have used up the shared list."""
 
+MAX_WAITS = 1000
 REST_SECONDS = 8
 """A new leader waits for five seconds, and tries again each second."""
 
@@ -97,6 +101,8 @@ class CatchUp(Incidents):
         self._settings |= {"catch_up_seconds": random.choice(WINDOWS_SECONDS), "notify": SKIPS_TO_OPS}
         self._long_gap_step = random.randrange(5 * STEPS)
         """A fifth of the seeds are down for more than a month before one of their steps."""
+        self._makes_up_period = random.random() < 1 / 3
+        self._names_unknown_times = False
         self._receivers = Receivers(self.world, seed, self._catch_up)
         self._receivers.on_fault_message = lambda _: None  # the model reads these messages in the log
         self.world.consistency.on_record = lambda *_: self._receivers.check_skips()
@@ -244,10 +250,38 @@ class CatchUp(Incidents):
     def _plan(self, job, days):
         return plan_job(job, date.fromisoformat(days[0]), date.fromisoformat(days[-1])), None
 
+    def _make_up(self):
+        """Returns whether the command has found anything to do."""
+        if self._makes_up_period:
+            days = day_of(EPOCH_MS - LONGEST_PERIOD_MS, "UTC"), day_of(self._now_ms + DAY_MS, "UTC")
+            return bool(self._command(days, people=1))
+        with suppress(Interrupted):
+            return self._retry_missing()
+        return True
+
+    def _retry_missing(self):
+        """One pass through the list. A colleague may send the same items just before."""
+        job, colleague = (SimulatedJob(self, self._history, JOB) for _ in range(2))
+        send = {"includes_unknown": self._names_unknown_times}
+        done = set()
+        while items := [each for each in self._repairable_items() if each.id not in done][:MAX_REPETITIONS]:
+            is_overtaken = self.random.random() < 0.3
+            job.before_send = partial(colleague.retry_missing, items, **send) if is_overtaken else lambda: None
+            result = job.retry_missing(items, **send)
+            done.update(each.id for each in items[: len(result.refusals)])
+            self._count_case("repairs by the list at once" if is_overtaken else "repairs by the list")
+            if not result.refusals:
+                job.wait_for_room(result.no_room)
+                assert job.waits < MAX_WAITS, f"the command does not get past {items[0]}: {result}"
+        return bool(done) or job.waits > 0
+
+    def _repairable_items(self):
+        missing = (each for each in self.customers.missing_items() if each.state == "Missing" and each.schedule)
+        return [each for each in missing if self._names_unknown_times or not each.may_have_run]
+
     def _repair(self):
-        days = day_of(EPOCH_MS - LONGEST_PERIOD_MS, "UTC"), day_of(self._now_ms + DAY_MS, "UTC")
         for _ in range(MAX_COMMANDS):
-            if not self._command(days, people=1) or not self._left_over():
+            if not self._make_up() or not self._left_over():
                 break
             self._work_off()
         assert not self._left_over(), f"the command leaves {self._left_over()}"

@@ -2,7 +2,7 @@
 
 This is `catch_up` with weekly and monthly reports, more of `Forbid`, and a key that always applies. Three of the seven
 customers have declared schedules, which are edited, also during outages, and removed. An operator dismisses runs,
-schedules and the job, follows the advice of faults, and names times that may have run. Half of the seeds have restores.
+schedules and the job, repairs, and names times that may have run. Half of the seeds have restores.
 """
 
 from datetime import date
@@ -14,9 +14,7 @@ from slimjobs.eventlog.events.queues import QueueResumed
 from slimjobs.eventlog.events.runs import parse_run_id
 from tests.simulation import catch_up
 from tests.simulation.catch_up import CatchUp, DailyCustomers
-from tests.simulation.checkers.customer_model import DAY_MS, LONGEST_PERIOD_MS, day_of
 from tests.simulation.customers import JOB, plan_of, schedule_of
-from tests.simulation.engine.cluster_world import EPOCH_MS
 from tests.simulation.engine.restores import restore
 
 DAILY = ("30 0 * * *", "0 9 * * *", "30 23 * * *")
@@ -104,12 +102,16 @@ class Periods(CatchUp):
         random = Random(f"{seed} periods")
         self.has_operator = random.random() < 0.75
         self._restore_share = random.choice([0, 0.12])
-        self._names_unknown_times = False
 
     def _incidents(self):
         weights = super()._incidents() | {self.customers.change_all_zones: 0.7, self._resume_queue: 4}
         if self.has_operator:
-            weights |= {self._dismiss_schedule: 1.5, self._dismiss_run: 2, self._name_time: 2, self._follow_advice: 0.7}
+            weights |= {
+                self._dismiss_schedule: 1.5,
+                self._dismiss_run: 2,
+                self._name_time: 2,
+                self._repair_meanwhile: 0.7,
+            }
         return weights
 
     def _while_down(self):
@@ -159,12 +161,12 @@ class Periods(CatchUp):
             self._send(RunSchedule(JOB, schedule_of(customer), run, True, instant=time.instant))
             self._count_case("times named")
 
-    def _follow_advice(self):
+    def _repair_meanwhile(self):
         """As on a node, its reads wait for the whole log. It would wait for ever for room in a paused queue."""
         leader = self.world.leader
         is_committed = leader is not None and leader.raft.last_index == self.world.consistency.last_index
         if is_committed and JOB not in self.world.consistency.state.restrictions.pauses:
-            self._command((day_of(EPOCH_MS - LONGEST_PERIOD_MS, "UTC"), day_of(self._now_ms + DAY_MS, "UTC")), people=1)
+            self._make_up()
 
     def _plan(self, job, days):
         """It may run only missing times. Those that may have run need to be asked for."""
@@ -184,7 +186,7 @@ class Periods(CatchUp):
         super()._end_faults()
 
     def _repair(self):
-        """The advised command comes first. Then the operator has found out that the other times did not run."""
+        """The plain command comes first. Then the operator has found out that the other times did not run."""
         super()._repair()
         if self._restore_share:
             self._names_unknown_times = True

@@ -34,6 +34,9 @@ CASES = {
     "missing times dropped by a removal",
     "waits because of a pause",
     "waits because of a required parameter",
+    *(f"items {state}" for state in ("Missing", "UnderWay", "Paused")),
+    "repairs by the list",
+    "repairs by the list at once",
     "faults compared exactly",
     "gauges compared exactly",
     "faults Resolved",
@@ -66,7 +69,7 @@ def test_ordinary_seed_catches_up():
     assert result.fault_counts[f"{customers.CASE_PREFIX}{CASE_PREFIX}times made up by the leader"] > 0
 
 
-def test_incidents_agree_with_the_counts_of_missing_times():
+def test_incidents_agree_with_the_list_of_missing_times():
     incidents = Incidents(1360004)
     incidents.run()
-    assert incidents.cases[f"{CASE_PREFIX}faults compared exactly"] > 0
+    assert incidents.cases[f"{CASE_PREFIX}items UnderWay"] > 0

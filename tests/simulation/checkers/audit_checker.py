@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from slimjobs.core.decide.commands import CancelRun, Command, DeleteRun, EndRuns, RunSchedule, Trigger
+from slimjobs.core.decide.commands import CancelRun, Command, DeleteRun, EndRuns, RetryMissing, RunSchedule, Trigger
 from slimjobs.core.ports import ObservedJob
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events import runs as run_events
@@ -38,6 +38,8 @@ class AuditChecker:
                 expected = [(run_events.RunEnqueued, each.run) for each in runs]
             case RunSchedule(run=run):
                 expected = [(run_events.RunEnqueued, run)]
+            case RetryMissing(items=items):
+                expected = [(run_events.RunEnqueued, each.request.run) for each in items]
             case DeleteRun(run=run):
                 expected = [(run_events.RunDeleted, run)]
             case CancelRun(run):

@@ -304,7 +304,7 @@ class CustomerChecker:
             self._count_case("make-ups after a change of the end")
 
     def _read_new_run(self, customer, event, record, report):
-        [run] = (each for each in record.events if isinstance(each, runs.RunEnqueued))
+        [run] = (each for each in record.events if isinstance(each, runs.RunEnqueued) and each.run == event.run)
         expected = event.run, customer.job, report.arguments, event.instant
         assert (run.run, run.job, run.overrides.args, run.scheduled_at) == expected, f"{run} is not {report}"
         assert run.run not in self._owners, f"{run} has the id of an earlier run"

@@ -318,9 +318,9 @@ class ScheduleChecker:
 
     def _knows_instant(self, event: schedules.ScheduleFired | schedules.ScheduleMadeUp, record: Record) -> None:
         self._checked.count(Invariant.MADE_UP)
-        enqueued = [
-            (each.run, each.scheduled_at) for each in record.events if isinstance(each, RunEnqueued) and not each.group
-        ]
+        others = {each.run for each in record.events if type(each) is schedules.ScheduleMadeUp and each is not event}
+        runs = (each for each in record.events if isinstance(each, RunEnqueued) and not (each.group or each.retry_of))
+        enqueued = [(each.run, each.scheduled_at) for each in runs if each.run not in others]
         assert enqueued == [(event.run, event.instant)], f"the run of {event} is {enqueued}"
 
     def _skipped(self, event: schedules.ScheduleSkipped, at: int, *, fires: bool, may_fire: bool, pauses: bool) -> None:

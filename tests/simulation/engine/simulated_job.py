@@ -1,4 +1,4 @@
-"""The `JobService` of a simulated cluster, for the make-up of a whole job.
+"""The `JobService` of a simulated cluster, for the make-up of a whole job, and its `retry --missing`.
 
 Reads come from the committed state and a real history store, as the routes render them, and take no time. Requests go
 to random nodes, and the world goes on while they wait.
@@ -7,7 +7,7 @@ to random nodes, and the world goes on while they wait.
 import msgspec
 
 from slimjobs.core.decide import errors
-from slimjobs.core.decide.commands import RunsAccepted, RunSchedule
+from slimjobs.core.decide.commands import Repetition, RetryMissing, RunRequest, RunsAccepted, RunSchedule
 from slimjobs.core.decide.runs.retries import retry_trigger
 from slimjobs.core.work.job_service import OrderResult
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
@@ -88,6 +88,25 @@ class SimulatedJob:
                     else self._make_up(order, leaves_room)
                 )
             yield order, result
+
+    def retry_missing(self, items, *, includes_unknown):
+        """As `POST /missing/retry` does it. Returns the leader's response, which may be for only the first items."""
+        found = self._history.reader().retry_sources(
+            RunFilter(ids=tuple(each.run for each in items if each.run)), RetrySkips(), UNLIMITED, UNLIMITED
+        )
+        sources = {each.id: each for each in found.value.sources}
+        repetitions = []
+        for item in items:
+            if item.run in sources and not item.is_outdated:
+                trigger = retry_trigger([sources[item.run]], {}, [self.new_run()], ADMINISTRATOR, in_bulk=False)
+                repetitions.append(Repetition(item.id, item.run, trigger.runs[0], trigger.first_runs))
+            else:
+                repetitions.append(Repetition(item.id, item.run, RunRequest(self.new_run(), self._job)))
+        self.before_send()
+        value = self._request(RetryMissing(self._job, tuple(repetitions), True, includes_unknown=includes_unknown))
+        if isinstance(value, NO_RESPONSE):
+            raise Interrupted
+        return value
 
     def wait_for_room(self, reason):
         self.waits += 1

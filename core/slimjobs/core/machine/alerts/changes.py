@@ -34,6 +34,8 @@ from slimjobs.core.machine.alerts.steps import Comparison, Move, Step
 from slimjobs.core.machine.alerts.survey import Survey, survey_of
 from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.core.machine.stepping import Steps
+from slimjobs.projections.state import State
+from slimjobs.projections.work.missing import find_item
 
 DAILY_MESSAGE_MS: Final = 24 * HOUR_MS
 """The daily message comes this long after the previous one, or after any message that left nothing for it to list."""
@@ -125,11 +127,21 @@ def compare(comparison: Comparison, sightings: Iterable[Sighting | None]) -> Ste
 
     # A fault that begins is sent anyway. For the others, doubled failures bring the daily message forward.
     not_beginning = (step.fault for step in known_steps if step.move is not Move.BEGINS)
-    doubled = {fault.key for fault in not_beginning if has_doubled(state, fault)}
+    doubled = {fault.key for fault in not_beginning if has_doubled(comparison, fault)}
     changes = Changes(survey, steps, tallies, expired, doubled)
     if _daily_at(comparison, changes) <= comparison.now_ms:
         return _as_daily_message(comparison, changes)
     return changes
+
+
+def begins_with_work_that_is_gone(state: State, changes: Changes) -> bool:
+    """Whether someone has given work up between two steps, before any row could count it. Its end would be resolved."""
+    for fault in changes.part(Move.BEGINS).named:
+        newest = fault.missing.newest if isinstance(fault, Sighting) and fault.missing else None
+        is_counted = state.faults.awaits_end(fault.job, fault.key)
+        if newest is not None and not is_counted and find_item(state, fault.job, newest.id) is None:
+            return True
+    return False
 
 
 def message_at(comparison: Comparison, changes: Changes) -> float:

@@ -20,10 +20,12 @@ from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.eventlog.events.faults import ReportedFault, failure_key
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
-from slimjobs.eventlog.utc import utc_offset_seconds
+from slimjobs.eventlog.utc import utc_offset_seconds, utc_seconds
 from slimjobs.projections.notifications.undone import GivenUp
-from slimjobs.projections.state import State
-from slimjobs.projections.work import given_up_folds
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work import given_up_folds, intended
+from slimjobs.projections.work.catch_up import window_ms
+from slimjobs.projections.work.dismissal_folds import last_dismissal
 from slimjobs.projections.work.failed_run_folds import is_unfinished
 from slimjobs.projections.work.given_up import GivenUpWork, NamedWork
 from slimjobs.projections.work.missing import NOTHING
@@ -52,42 +54,82 @@ class Closure(NamedTuple):
 
 
 def must_stay_open(comparison: Comparison, row: ReportedFault) -> bool:
-    """Whether it is too early to end a fault without a sighting.
-
-    Someone may have retried work that was given up. Or a run may have failed after an earlier step had read its job.
-    """
+    """Whether it is too early to end a fault without a sighting, because an unfinished run may still do its work."""
     state = comparison.state
-    failures = state.faults.failures.get(row.job) if is_missing_work(row) else None
-    if failures is not None and state.index != comparison.log_index and failures.last.ended_at >= comparison.log_at:
+    if any(is_unfinished(state, run) for run in given_up_folds.of_fault(state, row.job, row.key).retries):
         return True
-    given_up = state.given_up.get(row.key)
-    return given_up is not None and any(is_unfinished(state, run) for run in given_up.retries)
+    return bool(row.job) and row.kind in given_up_folds.KINDS_OF_UNFINISHED_WORK and _awaits_run(comparison, row)
+
+
+def _awaits_run(comparison: Comparison, row: ReportedFault) -> bool:
+    """A pause or a restart hides late work, and a blocked run that starts has not done its work yet."""
+    state = comparison.state
+    version = state.definition_for(row.job)
+    seen_at = _seen_at(state, row.key)
+    dismissed_at = last_dismissal(state, row.job) or -1
+    if version is None or dismissed_at >= seen_at:
+        return False
+    if row.kind == AttentionKind.WORK_LATE and intended.is_marked(state, row.job, row.kind, seen_at):
+        return False
+    queue = state.queues[version.name]
+    active = filter(None, map(state.active.get, queue.holders))
+    if any(each.job == row.job and dismissed_at < each.admitted_at <= seen_at for each in active):
+        return True
+    is_decided = row.key in state.given_up or _has_new_missing_work(comparison, row) or _has_succeeded(state, row)
+    return queue.has_unfinished_runs and not is_decided
+
+
+def _seen_at(state: State, key: str) -> int:
+    """A row from below event level 11 lacks that time. It is no later than the last message."""
+    row = state.faults.by_key[key]
+    return row.seen_at or state.faults.written_at
+
+
+def _has_succeeded(state: State, fault: AnyFault) -> bool:
+    version = state.definition_for(fault.job)
+    return version is not None and state.health.of(version.name).last_success >= _seen_at(state, fault.key)
+
+
+def _has_new_missing_work(comparison: Comparison, fault: AnyFault) -> bool:
+    newest = comparison.missing.get(fault.job, NOTHING).newest
+    return newest is not None and newest.at >= _seen_at(comparison.state, fault.key)
 
 
 def closure(comparison: Comparison, fault: AnyFault) -> Closure | None:
     """Why an ended fault is only closed; None if it is resolved."""
     state = comparison.state
     job = fault.job
-    if not (is_missing_work(fault) or (job and fault.kind in _KINDS_THAT_NEED_A_SUCCESS)):
+    if is_missing_work(fault):
+        return _of_missing_work(comparison, fault)
+    if not job or fault.kind not in _KINDS_THAT_NEED_A_SUCCESS:
         return _of_older_fault(fault)
-    missing = comparison.missing.get(job, NOTHING)
-    given_up = given_up_folds.of_fault(state, job, fault.key)
-    parts = [_of_given_up(state, given_up)] if given_up.count else []
-    paused = missing.first_paused
-    if paused is not None and is_missing_work(fault):
-        text = f"{_runs(missing.paused)} missing in paused schedules"
-        parts.append(Closure(text, f"resume the schedules that this lists: slimjobs missing {job}", (paused.schedule,)))
-    if not parts and not is_missing_work(fault):
-        version = state.definition_for(job)
-        last_success = -1 if version is None else state.health.of(version.name).last_success
-        if missing.total and fault.kind != AttentionKind.JOB_OVERDUE:
+    if fault.kind != AttentionKind.JOB_OVERDUE:
+        given_up = given_up_folds.of_fault(state, job, fault.key)
+        if given_up.count:
+            return _of_given_up(comparison, given_up)
+        if _has_new_missing_work(comparison, fault):
             return Closure("the job has missing work", f"slimjobs missing {job}")
-        if last_success < state.faults.by_key[fault.key].seen_at:
-            return Closure("no run has succeeded since", f"slimjobs history {job}")
+    return None if _has_succeeded(state, fault) else Closure("no run has succeeded since", history_command(job))
+
+
+def _of_missing_work(comparison: Comparison, fault: AnyFault) -> Closure | None:
+    given_up = given_up_folds.of_fault(comparison.state, fault.job, fault.key)
+    parts = [_of_given_up(comparison, given_up)] if given_up.count else []
+    missing = comparison.missing.get(fault.job, NOTHING)
+    paused = missing.first_paused
+    if paused is not None:
+        text = f"{_runs(missing.paused)} missing in paused schedules, such as {schedule_id_text(paused.schedule)}"
+        remedy = f"resume the schedules that this lists: slimjobs missing {fault.job}"
+        parts.append(Closure(text, remedy, (paused.schedule,)))
     if not parts:
         return None
     texts, remedies, schedules = zip(*parts, strict=True)
-    return Closure("; ".join(texts), "; ".join(filter(None, remedies)), sum(schedules, ()))
+    return Closure("; ".join(texts), "; ".join(remedies), sum(schedules, ()))
+
+
+def history_command(job: str) -> str:
+    """The runs of `Default` have names of their own, so its command lists the runs of all jobs."""
+    return "slimjobs history" if job == DEFAULT_DEFINITION else f"slimjobs history {job}"
 
 
 def _of_older_fault(fault: AnyFault) -> Closure | None:
@@ -106,11 +148,14 @@ def _of_older_fault(fault: AnyFault) -> Closure | None:
     return None
 
 
-def _of_given_up(state: State, given_up: GivenUpWork) -> Closure:
+def _of_given_up(comparison: Comparison, given_up: GivenUpWork) -> Closure:
+    job = given_up.job
+    if given_up.named == (NamedWork(GivenUp.UNKNOWN),):
+        return Closure("it is unknown whether all its work was done", history_command(job))
     names = "; ".join(f"{_name(each)}{_REASONS[each.reason]}" for each in given_up.named)
-    commands = list(dict.fromkeys(filter(None, (_command(state, given_up.job, each) for each in given_up.named))))
+    commands = list(dict.fromkeys(_command(comparison, job, each) for each in given_up.named))
     if given_up.count > len(given_up.named):
-        commands.append(f"for the others, see: slimjobs history {given_up.job}")
+        commands.append(f"for the others, see: {history_command(job)}")
     text = f"{_runs(given_up.count)} given up{f' ({names})' if names else ''}"
     return Closure(text, "; ".join(commands), tuple(each.schedule for each in given_up.named if each.schedule))
 
@@ -125,14 +170,23 @@ def _name(work: NamedWork) -> str:
     return "" if work.run is None else f"{run_id_text(work.run)}: "
 
 
-def _command(state: State, job: str, work: NamedWork) -> str:
-    if work.reason is GivenUp.OUT_OF_BOUNDS:
-        return ""
+def _command(comparison: Comparison, job: str, work: NamedWork) -> str:
+    state = comparison.state
+    instant = work.instant
     if work.reason is GivenUp.REMOVED and job not in state.current and job not in state.schedules.by_job:
-        return "if the job has a new name, run it under that: slimjobs run NAME"
-    if work.run is not None and work.reason is not GivenUp.EXPIRED:
+        command = "run NAME" if instant is None else f"schedule run NAME/ID --for {utc_seconds(instant)}"
+        return f"if the job has a new name, run it under that: slimjobs {command}"
+    is_in_history = work.reason is not GivenUp.EXPIRED and (instant is None or instant >= comparison.kept_since)
+    if work.run is not None and is_in_history:
         return retry_command(job, work.run)
     schedule = None if work.schedule is None else state.schedules.by_id.get(work.schedule)
-    if schedule is not None and work.instant is not None:
-        return make_up(schedule, work.instant)
-    return f"see its input, and trigger it again: slimjobs history {job}"
+    if schedule is None or instant is None:
+        return f"see what has run, and trigger the rest: {history_command(job)}"
+    earlier = next((each.run for each in schedule.rows() if each.first == instant and each.run), None)
+    if earlier is None:
+        first = "undo that change, then: " if work.reason is GivenUp.OUT_OF_BOUNDS else ""
+        return first + make_up(schedule, instant)
+    # A time that has had a run can be made up only while it is missing.
+    if is_in_history and window_ms(state, schedule):
+        return retry_command(job, earlier)
+    return f"slimjobs schedule run {job}/{schedule_id_text(schedule.schedule)}"

@@ -15,7 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind
-from slimjobs.core.machine.alerts.closure import closure
+from slimjobs.core.machine.alerts.closure import closure, history_command
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH
 from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting, is_missing_work
 from slimjobs.core.machine.alerts.steps import Comparison
@@ -25,7 +25,6 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.notifications.parameters import aliases_to_send
-from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.work import given_up_folds
 
 _KINDS_WITH_RUN_PAGE: Final = (
@@ -38,13 +37,12 @@ _KINDS_WITH_SCHEDULE_PAGE: Final = AttentionKind.SCHEDULE_SKIPPED, AttentionKind
 
 
 class FaultDescriber:
-    """Describes the faults of one comparison. `kept_since`: the history has the runs that ended since then."""
+    """Describes the faults of one comparison."""
 
-    def __init__(self, comparison: Comparison, default_time_zone: str, kept_since: int) -> None:
+    def __init__(self, comparison: Comparison, default_time_zone: str) -> None:
         self._comparison = comparison
         self._state = comparison.state
         self._default_time_zone = default_time_zone
-        self._kept_since = kept_since
 
     def ended_fault(self, fault: AnyFault) -> Fault:
         entry = replace(self._basic_entry(fault), remedy="", dismiss_command="", make_up_command="")
@@ -65,11 +63,14 @@ class FaultDescriber:
         """The entry of a fault that begins or goes on, or of a notice."""
         entry = self._basic_entry(fault)
         if isinstance(fault, ReportedFault):
-            return replace(entry, remedy=f"slimjobs list {fault.job}" if fault.job else "")
+            remedy = f"slimjobs list {fault.job}" if fault.job else ""
+            if fault.kind == AttentionKind.WORK_LATE:
+                remedy += f"; if its run is meant to go on: slimjobs dismiss --notices {fault.job}"
+            return replace(entry, remedy=remedy)
         missing = fault.missing
         retry = ""
         if missing is not None and missing.newest is not None and missing.repairable == missing.total == 1:
-            retry = repeat_command(self._state, missing.newest, self._kept_since)
+            retry = repeat_command(self._state, missing.newest, self._comparison.kept_since)
         return replace(entry, retry_command="" if retry == entry.remedy else retry)
 
     def _basic_entry(self, fault: AnyFault) -> Fault:
@@ -137,8 +138,7 @@ class FaultDescriber:
 
 
 def _failures_command(job: str, since: int | None) -> str:
-    """The runs of `Default` have names of their own, so its command lists the failures of all jobs."""
-    command = "slimjobs history --failed" if job == DEFAULT_DEFINITION else f"slimjobs history {job} --failed"
+    command = f"{history_command(job)} --failed"
     return command if since is None else f"{command} --since {utc_seconds(since)}"
 
 

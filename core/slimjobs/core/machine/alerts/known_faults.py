@@ -68,8 +68,10 @@ def step_in_daily_message(comparison: Comparison, held: Step, present: Mapping[s
     It also begins if the job's failures have doubled, even if the job's very last run has succeeded.
     """
     row = comparison.state.faults.by_key[held.fault.key]
-    if has_doubled(comparison.state, held.fault) or _goes_on(comparison, row, present):
-        step = beginning(held.fault)
+    if has_doubled(comparison, held.fault) or _goes_on(comparison, row, present):
+        step = beginning(present.get(row.key, held.fault) if is_missing_work(row) else held.fault)
+    elif comparison.may_have_missed_work(row.job):
+        return held
     else:
         step = ending(held.fault, comparison.now_ms)
     return step._replace(noted_row=held.noted_row)
@@ -89,13 +91,15 @@ def with_released_faults(comparison: Comparison, steps: Sequence[Step], present:
 
 
 def _step_of_open_fault(comparison: Comparison, row: ReportedFault, present: Mapping[str, Sighting]) -> Step:
-    sighting = _due_sighting(comparison, row, present)
+    sighting = present.get(row.key) if is_missing_work(row) else _due_sighting(comparison, row, present)
     if sighting is not None:
         return Step(Move.GOES_ON, sighting, noted_row=_row_with_changed_nodes(row, sighting))
     if _goes_on(comparison, row, present) or not comparison.may_end(row):
         return Step(Move.GOES_ON, row)
 
     gone = comparison.timer(f"gone {row.key}")
+    if comparison.may_have_missed_work(row.job):
+        return Step(Move.GOES_ON, row, timer=gone)
     is_abandoned_late_work = row.kind == AttentionKind.WORK_LATE and closure(comparison, row) is not None
     retry_expected_by = comparison.after(gone.since, WAIT_FOR_RETRY_MS)
     if is_abandoned_late_work and comparison.now_ms < retry_expected_by:
@@ -114,8 +118,6 @@ def _row_with_changed_nodes(row: ReportedFault, sighting: Sighting) -> ReportedF
 
 def _step_of_ended_fault(comparison: Comparison, row: ReportedFault, present: Mapping[str, Sighting]) -> Step | None:
     due = _due_sighting(comparison, row, present)
-    if due is None and row.key in present and is_missing_work(row) and not row.is_held_back:
-        return None  # its skipped times are under way
     if due is not None and not row.job:
         return beginning(due, has_returned=True)
     if due is not None and row.kind in RESTRICTIONS:
@@ -127,9 +129,8 @@ def _step_of_ended_fault(comparison: Comparison, row: ReportedFault, present: Ma
     if not _goes_on(comparison, row, present):
         return held  # it returned and is gone again; the daily message will mention it
     back = comparison.timer(f"back {row.key}")
-    held_until = comparison.after(
-        back.since, hold_ms(comparison.state, present.get(row.key), back.since, comparison.now_ms)
-    )
+    length_ms = hold_ms(comparison.state, present.get(row.key), back.since, comparison.now_ms)
+    held_until = comparison.after(back.since, length_ms)
     if due is not None and held_until <= comparison.now_ms:
         return beginning(due)._replace(timer=back)  # its message may have to wait, which must not restart the hold
     return held._replace(changes_at=held_until, timer=back)

@@ -47,7 +47,7 @@ class MessageWriter:
         self._state = comparison.state
         self._comparison = comparison
         self._leader = settings.name
-        self._describer = FaultDescriber(comparison, settings.default_time_zone, settings.kept_since(comparison.now_ms))
+        self._describer = FaultDescriber(comparison, settings.default_time_zone)
 
     def messages(self, changes: Changes, webhooks: Mapping[str, int], now_ms: int) -> Iterator[FaultMessageQueued]:
         """The messages for the webhooks. Webhooks that get the same message share one event.

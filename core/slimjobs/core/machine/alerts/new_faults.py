@@ -19,7 +19,7 @@ from typing import NamedTuple
 import msgspec
 
 from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.sightings import Sighting, unreported_failure
+from slimjobs.core.machine.alerts.sightings import Sighting, is_missing_work, unreported_failure
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step, beginning, row_of
 from slimjobs.core.machine.alerts.survey import (
     MAX_ROWS_PER_KIND,
@@ -64,10 +64,20 @@ def tallies_of(
     `in_use` has the keys of the `rows` that must stay, because their faults are open or have returned.
     """
     counted_before = dict(comparison.state.faults.others)
+    # The previous release had a fault for each skipped schedule. Those all end, and the faults of their jobs begin.
+    former = {
+        key for key, row in rows.items() if row.kind == AttentionKind.SCHEDULE_SKIPPED and not is_missing_work(row)
+    }
+    rows = {key: row for key, row in rows.items() if key not in former}
+    has_former_count = not former.isdisjoint(in_use) and all(
+        row.kind != AttentionKind.SCHEDULE_SKIPPED for row in rows.values()
+    )
     tallies = []
     for kind in sorted({*survey.without_row, *counted_before}):
         evictable = [row for row in rows.values() if row.kind == kind and row.key not in in_use]
         counts = _count_changes(comparison, survey, kind, counted_before.get(kind, 0))
+        if has_former_count and kind == AttentionKind.SCHEDULE_SKIPPED:
+            counts = _Counts(survey.due.get(kind, Shortlist()).total, going_on=0, ended=counted_before.get(kind, 0))
         tallies.append(_tally_of_kind(comparison, survey, kind, counts, rows, evictable))
     free_rows = _free_rows(AttentionKind.RUN_FAILED, rows, tallies)
     return [*tallies, _tally_of_recovered_jobs(comparison, survey, rows, free_rows)]
@@ -139,7 +149,7 @@ def _tally_of_recovered_jobs(comparison: Comparison, survey: Survey, rows: Colle
         if job in survey.failing or failure_key(job) in rows:
             continue  # `_tally_of_kind` or `known_faults` deals with this job
         failure = unreported_failure(state, job)
-        if failure is not None:
+        if failure is not None and comparison.unreported_before.get(job):  # a later one may be missing work
             steps.append(_beginning_step(failure, gets_row=len(steps) < free_rows))
     return Tally(AttentionKind.RUN_FAILED, steps, still_without_row=len(steps[free_rows:]))
 

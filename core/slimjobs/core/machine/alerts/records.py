@@ -42,7 +42,7 @@ def event_without_message(comparison: Comparison, changes: Changes) -> FaultsCha
 def _counted_failures(changes: Changes) -> list[Step]:
     """The steps whose failures or missing times the message counts."""
     in_message = (each for each in changes.steps if changes.is_daily or each.move in (Move.BEGINS, Move.ENDS))
-    return [each for each in in_message if is_missing_work(each.fault)]
+    return [each for each in in_message if is_missing_work(each.fault) and each.move is not Move.IS_HELD_BACK]
 
 
 def _sent_rows(comparison: Comparison, changes: Changes) -> dict[str, ReportedFault]:

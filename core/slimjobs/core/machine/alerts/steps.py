@@ -31,9 +31,11 @@ class Comparison(msgspec.Struct, frozen=True):
 
     state: State
     now_ms: int
-    log_index: int
-    log_at: int
-    """The state's index and time when the comparison began. It reads the sightings in steps."""
+    kept_since: int
+    """The history has the runs that ended since then."""
+    unreported_before: Mapping[str, int]
+    """The jobs' unreported failures when the comparison began. It reads the sightings in steps."""
+    schedule_changes_before: int
     missing: Mapping[str, Summary]
     """The missing work of the jobs that have a row, once the sightings are read."""
     is_leader_new: bool
@@ -52,6 +54,14 @@ class Comparison(msgspec.Struct, frozen=True):
 
     def is_due(self, sighting: Sighting) -> bool:
         return sighting.due_at is not None and sighting.due_at <= self.now_ms
+
+    def may_have_missed_work(self, job: str) -> bool:
+        """Whether a run has failed between two steps, or an edit may have moved work to a schedule's new id."""
+        failures = self.state.faults.failures.get(job)
+        if failures is not None and failures.unreported != self.unreported_before.get(job, 0):
+            return True
+        has_schedules_changed = self.state.schedules.additions_and_removals != self.schedule_changes_before
+        return has_schedules_changed and job in self.state.schedules.by_job
 
 
 class Move(enum.Enum):

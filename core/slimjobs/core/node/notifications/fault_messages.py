@@ -222,7 +222,9 @@ class FaultMessage:
 
 def _outcome(ended: FaultList) -> str:
     """The label of all these ends. Closed faults are listed first, but those that were only counted have no outcome."""
-    return next((each.outcome for each in ended.listed), None) or _ENDED
+    outcome = next((each.outcome for each in ended.listed), None)
+    is_unsure = outcome is FaultOutcome.RESOLVED and ended.count > len(ended.listed)
+    return _ENDED if outcome is None or is_unsure else outcome
 
 
 def _advice(label: str, fault: Fault) -> Iterator[str]:

@@ -68,3 +68,16 @@ def test_leader_refuses_external_callers_and_roles_of_other_jobs(caller):
     of_schedule = commands.DismissSchedule("dump", ACME, **caller.as_fields())
     assert isinstance(decide_for_run(scene.state, of_run), Forbidden)
     assert isinstance(decide_for_schedule(scene.state, of_schedule), Forbidden)
+
+
+@pytest.mark.parametrize("job", [JOB, replace(CATCHING_UP, catch_up_seconds=1)])
+def test_dismissal_of_a_job_counts_the_times_that_it_does_not_name(job):
+    scene = CatchUpScene(tuple("abcdefgh"), job=job)
+    scene.down_until(16)
+    scene.wait(120)
+    missing = len(scene.missing("dump"))
+    assert missing >= 8
+    scene.send(commands.DismissJob("dump", internal=True))
+    assert scene.missing("dump") == []
+    assert scene.state.given_up["RunFailed/dump"].count == missing
+    assert not scene.state.schedules._skipped_work

@@ -8,7 +8,7 @@ import zlib
 from array import array
 from bisect import bisect_left, insort
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from itertools import chain
 from typing import Final
@@ -429,6 +429,19 @@ class Schedules:
         if schedule.skipped_at != NEVER:
             with self._changing(schedule):
                 schedule.missed_at, schedule.was_run_by_hand = NEVER, True
+
+    def settle_skips(self, schedules: Collection[Schedule]) -> None:
+        """Like `settle_skip` for each. If they have most of the skips, it is faster to index the others again."""
+        skipped = [each for each in schedules if each.skipped_at != NEVER]
+        if 2 * len(skipped) < max(len(self._skipped_work), len(self.by_id) // 5):
+            for schedule in skipped:
+                self.settle_skip(schedule)
+            return
+        for schedule in skipped:
+            schedule.missed_at, schedule.was_run_by_hand = NEVER, True
+        self._skipped_work = array("I")
+        for schedule in self.by_id.values():
+            self._index_skip(schedule)
 
     # A job can have thousands of schedules. This index spares a trigger from comparing its input with each.
     def _index_skip(self, schedule: Schedule) -> None:

@@ -154,12 +154,12 @@ def giving_up(state: State, schedule: Schedule, reason: GivenUp) -> Iterator[Non
         yield
         return
     before = _count_missing(state, schedule)
-    items_before = _count_items(state, schedule)
+    items_before = count_items(state, schedule)
     packed = state.owed.by_id.get(schedule.schedule, Owed()).packed_unmet
     yield
     if _count_missing(state, schedule) == before:
         return
-    items = items_before - _count_items(state, schedule)
+    items = items_before - count_items(state, schedule)
     named = _dropped_times(state, schedule, packed, reason)
     given_up_folds.note(state, schedule.job, items or 1, islice(named, items or 1), is_missing=items > 0)
     for key, work in state.undone.get(schedule.job, {}).items():
@@ -176,7 +176,7 @@ def _dropped_times(state: State, schedule: Schedule, packed: bytes, reason: Give
             yield NamedWork(reason, each.run_to_retry(0), schedule.schedule, schedule.alias, each.last_time)
 
 
-def _count_items(state: State, schedule: Schedule) -> int:
+def count_items(state: State, schedule: Schedule) -> int:
     owed = state.owed.by_id.get(schedule.schedule)
     if owed is None:
         return 0

@@ -18,7 +18,7 @@ from slimjobs.projections.notifications.undone import GivenUp, Undone
 from slimjobs.projections.runs.follow_ups import next_try_id
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
-from slimjobs.projections.work import catch_up, failed_run_folds
+from slimjobs.projections.work import catch_up, failed_run_folds, given_up_folds
 from slimjobs.projections.work.failed_run_folds import is_unfinished
 from slimjobs.projections.work.failed_runs import LIST_LEVEL, Field
 from slimjobs.projections.work.outcomes import JobOutcomes
@@ -100,6 +100,24 @@ def drop_owed_times(state: State, schedule: Schedule) -> None:
     state.schedules.settle_skip(schedule)
     with catch_up.giving_up(state, schedule, GivenUp.DISMISSED):
         state.owed.dismiss(schedule.schedule, state.level)
+
+
+def drop_all_owed_times(state: State, job: str) -> None:
+    """Like `drop_owed_times` for each schedule of the job, of which there may be 10,000."""
+    schedules = list(state.schedules.of(job))
+    state.schedules.settle_skips(schedules)
+    named = 0
+    unnamed = 0
+    for schedule in (each for each in schedules if each.schedule in state.owed.by_id):
+        items = catch_up.count_items(state, schedule)
+        if named < given_up_folds.MAX_NAMED or not items or state.level < LIST_LEVEL:
+            named += items
+            drop_owed_times(state, schedule)
+        else:  # messages only count these
+            unnamed += items
+            state.dismissed_runs.update(dict.fromkeys(queued_make_ups(state, schedule)))
+            state.owed.dismiss(schedule.schedule, state.level)
+    given_up_folds.note(state, job, unnamed, ())
 
 
 def apply_to_schedule(state: State, event: ScheduleDismissed) -> None:

@@ -54,8 +54,8 @@ OwedRow = tuple[ScheduleId, Owed]
 def _apply_dismissal(state: State, event: JobDismissed) -> None:
     intended.mark(state, event)  # silences the job's notices that the event names, such as a long pause
     state.removed_jobs.pop(event.job, None)  # only event level 10 has such rows
-    for schedule in schedules_of_dismissed(state, event.job):
-        dismissal_folds.drop_owed_times(state, schedule)
+    for job in _covered(state, event.job, state.schedules.by_job):
+        dismissal_folds.drop_all_owed_times(state, job)
     for job in removed_times_of_dismissed(state, event.job):
         state.dismissed_runs.update(dict.fromkeys(dismissal_folds.queued_make_ups_of_removed(state, job)))
         removed_time_folds.give_up(state, job, GivenUp.DISMISSED)

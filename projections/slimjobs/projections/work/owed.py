@@ -521,7 +521,8 @@ class OwedTable:
     def dismiss(self, schedule: ScheduleId, level: int) -> None:
         """Drops all unmet times. The pending runs need no longer succeed, but if one fails, its time is unmet."""
         owed = self.by_id.get(schedule)
-        if owed is None:
+        if owed is None or not owed.packed_pending:
+            self.leave(schedule)
             return
         dismissed = Claim.REFUSED if level >= OWN_CLAIMS_LEVEL else Claim.REPEAT
         pending = (each._replace(claim=dismissed) if each.claim == Claim.DUE else each for each in owed.pending())

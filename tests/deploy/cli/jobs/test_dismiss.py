@@ -37,7 +37,7 @@ def test_each_mark_is_printed_on_stderr(service, command):
         service.advance(DAY)
         return [text.partition(" since ")[0] for text in command(f"dismiss report {options}")]
 
-    dismissed = "the failures and missed times of report are dismissed\n"
+    dismissed = "the missing work of report is dismissed\n"
     marked = "marked as intended: its schedule '@daily' has been paused"
     assert dismiss() == [dismissed, f"slimjobs: {marked}"]
     assert dismiss("--json") == ['{"Name": "report"}\n', f"slimjobs: {marked}"]

@@ -28,6 +28,8 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.state import State
+from slimjobs.projections.work.queries import owing_schedules
+from slimjobs.projections.work.unmet import Cause
 
 MAX_LISTED: Final = 100
 """Thousands of schedules may be paused. Beyond this many of a kind and severity, they are only counted."""
@@ -127,7 +129,10 @@ def notices_to_dismiss(
     of_state = StateEntries(state, command.rights, now_ms, kept_since)
     paused = (each for each in state.schedules.of(command.job) if each.is_paused)
     of_queues = map(item_of, at_once(of_state.of_queues()))
-    workers = of_state.late_work(Holdups(holdups.reasons if holdups else ()), ())
+    # The search judges every owing schedule. A worker has a run, or a schedule that restarts it.
+    restarts = (owed.has(Cause.OVERLAP, Cause.INTERRUPTED) for _, owed in owing_schedules(state, command.job))
+    may_have_worker = state.jobs.get(command.job) or any(restarts)
+    workers = of_state.late_work(Holdups(holdups.reasons if holdups else ()), ()) if may_have_worker else ()
     may_read = access.may_use_job(state, command.rights, Right.READ, command.job)
     items = chain(of_queues, schedule_items(state, paused if may_read else (), now_ms, UNLIMITED), workers)
     lasting = (each for each in filter(None, items) if each.job == command.job and is_lasting(each))

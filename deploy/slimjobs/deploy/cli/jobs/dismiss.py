@@ -62,7 +62,7 @@ def dismiss(target: str, notices: bool, reason: str | None, url: str, as_json: b
     elif kind == "Run":
         print_line(f"the failure of {job}/{name} is dismissed")
     else:
-        print_line(f"the failures and missed times of {job}{slash}{name} are dismissed")
+        print_line(f"the missing work of {job}{slash}{name} is dismissed")
     for notice in dismissal:
         print_stderr(printable(f"slimjobs: marked as intended: {with_local_times(notice.text)}"))
     if dismissal.dropped_times:

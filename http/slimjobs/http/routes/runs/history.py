@@ -176,8 +176,8 @@ UNRESOLVED: Final = parameters.one_of(
     "unresolved",
     list(views.Unresolved),
     "all",
-    "Only failed runs that were not cancelled, retried, replaced, dismissed, or followed by a success of their "
-    "schedule. A group stands for its items. With `latest`, only the last triggered one of each job.",
+    "Only failed runs that were not cancelled, retried or replaced, and whose work is neither done nor given up. "
+    "A group stands for its items. With `latest`, only the last triggered one of each job.",
 )
 """It is not among `RUN_FILTERS`, so bulk actions refuse it."""
 RUN_FILTERS: Final = (

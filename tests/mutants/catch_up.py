@@ -63,9 +63,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "fault-ends-while-times-are-missing",
-        "core/machine/alerts/outcomes.py",
-        "            if owed is not None and owed.missing_count:",
-        "            if False:",
+        "projections/work/missing.py",
+        "    total = owed.missing_count\n",
+        "    total = owed.missing_count - owed.count_in_progress()\n",
         (f"{TEST}[1360018]",),
     ),
 )

@@ -128,13 +128,6 @@ MUTANTS: Final[Sequence[Mutant]] = (
         REPAIRS,
     ),
     Mutant(
-        "advice-omits-settled-failures",
-        "core/machine/attention/extent.py",
-        "if since < last and first <= until:",
-        "if False:",
-        REPAIRS,
-    ),
-    Mutant(
         "second-person-gets-a-second-run",
         "core/decide/schedules/make_up.py",
         "        decision = _earlier_run(state, schedule, instant, remembered)\n",

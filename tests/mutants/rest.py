@@ -62,9 +62,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "rest-attention-lacks-skipped-schedules",
-        "core/machine/attention/schedules.py",
-        "elif (skip := _skip_to_list(state, schedule)) is not None:",
-        "elif (skip := None) is not None:",
+        "core/machine/attention/missing_work.py",
+        "if owed is None or not owed.packed_unmet:",
+        "if owed is None or owed.failure is None:",
         CALLERS,
     ),
     Mutant(
@@ -97,9 +97,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "rest-attention-lacks-failures",
-        "core/machine/attention/failures.py",
-        "for item in listed.values():",
-        "for item in ():",
+        "core/machine/attention/missing_work.py",
+        "total.plus(of_runs).plus(",
+        "total.plus(",
         CALLERS,
     ),
     Mutant(

@@ -102,29 +102,21 @@ def test_waiting_ends_at_a_wrong_id_or_the_timeout(served, command):
         served.client.wait_all(run.ref)
 
 
-def test_status_lists_a_failure_until_the_next_success(served, command):
+def test_status_lists_a_failure_despite_a_success_of_other_input(served, command):
     served.client.pause_queue("later", reason="repairs")
     failed = served.client.wait(served.client.trigger("nightly", [1]))
     assert f"; slimjobs show {failed.id}\n" in command("status", code=1).out
     command("run", "--wait", "nightly", 0)
+    assert f"  if you do not need this work: slimjobs dismiss {failed.ref}\n" in command("status", code=1).out
+    command("dismiss", failed.ref)
     jobs = json.loads(command("status", "--json", code=1).out)["Jobs"]
     assert (jobs["later"], jobs.get("nightly")) == (["paused: repairs"], None)
 
 
-def test_status_names_the_next_try(served, command):
-    def line(*options):
-        return re.search(r"again\W+(.*?); slimjobs show (\w+)", command("status", *options, code=1).out).groups()
-
+def test_status_has_no_fault_while_a_try_follows(served, command):
     run = served.client.trigger("again")
     served.until_status(*run, "Failed")
-    next_try = served.client.get(run).requeued_as
-    assert line()[1] == run.id
-    assert line("--json")[0].startswith("last run failed at ")
-    assert re.fullmatch(r"a try failed at .*, and the next is due at \d.*", line()[0])
     served.client.pause_queue("again")
-    command("start", next_try)
-    assert line()[0].endswith(", and the next is queued")
-    command("cancel", next_try)
     assert re.findall(r"(?m)^again: (.*)", command("status", code=1).out) == ["paused"]
 
 

@@ -1,6 +1,7 @@
 """`slimjobs missing` and `slimjobs retry --missing`, with their routes and the client's methods."""
 
 import json
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date
 
@@ -10,7 +11,9 @@ from slimjobs.client import AccessDenied, Client, NotFound, RequestInvalid
 from slimjobs.deploy.cli.jobs import retry_missing
 from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests
 from slimjobs.testing import AttemptOutcome
+from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.deploy.cli.support.customers import DAY, HOUR, JOB, PARAMETERS, configuration, starting_services
+from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
 
@@ -92,6 +95,7 @@ def test_question_warns_of_old_input_after_newer(start):
     assert "old input would run after newer" in asked.err
     assert "1 run would be queued" in asked.err
     assert [each.state for each in app.client.missing()] == ["Missing"]
+    assert "old input would run after newer" in retry(app).err
 
 
 def test_each_skipped_and_failed_day_gets_one_run(start):
@@ -336,7 +340,8 @@ def test_pages_have_each_item_once_although_earlier_ones_end(start):
 
 def test_misspelt_job_or_schedule_is_never_answered_as_done(start):
     app = start()
-    assert "did you mean 'report'" in retry(app, job="reprot", code=1).err
+    assert retry(app, job="reprot", code=1).err.startswith("slimjobs: 'reprot' is not defined")
+    assert "no listed item matches" in retry(app, "--yes --day 2020-01-01").err
     app.command("missing reprot", code=1)
     with pytest.raises(NotFound):
         app.client.retry_missing(job="report", schedule="nobody")
@@ -354,3 +359,57 @@ def test_invalid_query_is_refused(start, path):
 )
 def test_wrong_usage_is_refused(start, line):
     start().command(f"retry {line} --yes", code=2)
+
+
+def test_show_names_the_run_that_has_taken_over_the_work(start):
+    app = start()
+    [failed] = with_failures(app, "a")
+    later = app.client.trigger("report", parameters={"CUSTOMER": "a", "TO": "secret"})
+    printed = app.command(f"show {failed}").out
+    assert printed.endswith(f"slimjobs show {later.id}\n")
+    assert "slimjobs retry" not in printed
+
+
+def test_item_that_fails_again_during_the_pass_is_reported_and_not_repeated(start):
+    app = start(settings={"SlimFaas__MaxQueuedJobs": 4})
+    with_failures(app, "a", "b", "c")
+    app.fail("a")
+    first = app.client.retry_missing(job="report")
+    assert first.is_queue_full
+    app.advance(60)
+    rest = app.client.retry_missing(job="report", after=first.next)
+    assert (first.started, rest.started) == (2, 1)
+    assert list(rest.refused) == [each.id for each in app.client.missing() if each.state == "Missing"]
+    assert not rest.is_complete
+
+
+def test_failure_of_an_undefined_name_is_listed_once_and_retried_by_either_name(start):
+    app = start()
+    app.simulation.reload({"Configurations": {"Default": JOB}})
+    app.simulation.job("Default", exit_codes=[1])
+    for job in ("acme", "globex"):
+        app.client.set_schedule(job, "yearly", "0 0 1 7 *")
+        trigger(app, "a", job=job)
+    assert [each.raw["Name"] for each in app.client.missing()] == ["acme", "globex"]
+    assert retry(app, job="acme").out == "1 run queued\n"
+    assert retry(app, job="default").out == "1 run queued, 1 already under way\n"
+
+
+def test_work_that_may_have_run_before_a_restore_needs_the_option(tmp_path):
+    jobs = {"report": {"Command": ["false"], "BackoffLimit": 0}}
+    with node(tmp_path / "original", jobs) as original:
+        failed = original.client.wait(original.client.trigger("report"))
+        original.stop()
+    shutil.copytree(tmp_path / "original", tmp_path / "copy", ignore=shutil.ignore_patterns("runner"))
+    with node(tmp_path / "copy", jobs) as copy:
+        copy.client.pause_queue("report")
+
+        def command(line):
+            return slimjobs_in_process(*line.split(), SLIMJOBS_URL=copy.url)
+
+        assert "may have been done before the restore; if not: slimjobs retry" in command(f"show {failed.ref}").stdout
+        left_out = command("retry --missing report --yes")
+        assert (left_out.returncode, left_out.stdout) == (1, "0 runs queued\n")
+        assert "--include-unknown" in left_out.stderr
+        included = command("retry --missing report --yes --include-unknown")
+        assert (included.returncode, included.stdout) == (0, "1 run queued\n")

@@ -23,5 +23,9 @@ def test_skipped_dump_fails_status_until_its_remedy_is_used():
         code, printed = command(simulation, "status")
         fault, remedy = printed.splitlines()[0].split("; slimjobs ")
         assert (code, fault.startswith("dump: its run for "), "+00:00" in fault) == (1, True, False)
-        assert command(simulation, remedy)[0] == 0
-        assert command(simulation, "status") == (0, "nothing needs attention\n1 running, 0 queued\n")
+        assert command(simulation, f"{remedy} --yes")[0] == 0
+        code, printed = command(simulation, "status")
+        assert code == 1
+        assert "is under way" in printed
+        simulation.advance(60)
+        assert command(simulation, "status") == (0, "nothing needs attention\n0 running, 0 queued\n")

@@ -16,7 +16,7 @@ HOUR = 3600
 JOB = {"Command": ["report"], "BackoffLimit": 0, "NumberParallelJob": 20, "Visibility": "Public"}
 JOBS = {"Configurations": dict.fromkeys(("report", "invoice", "Default"), JOB)}
 TOKENS = {"admin": "admin", "reader": "read invoice"}
-MONDAY = "slimjobs schedule run --from 2030-01-07 --to 2030-01-07"
+REPAIR = "slimjobs retry --missing"
 
 
 @pytest.fixture
@@ -50,43 +50,38 @@ def fail_one_after_another(simulation, job="report", count=5):
     simulation.advance(10 * HOUR)
 
 
-def test_terminal_counts_the_failing_schedules(simulation, status):
+def test_failing_schedules_are_one_fault_with_two_commands_everywhere(simulation, status):
     fail_one_after_another(simulation)
-    lines, notes = status(on_terminal=True)
-    assert lines[0] == "report: 5 schedules are failing, the newest is customer-4"
-    assert lines[1].startswith("report: customer-4: last run failed at ")
-    assert lines[-2] == f"report: to make up for all its schedules: {MONDAY} report"
-    assert notes == []
-
-
-def test_pipe_gets_the_count_on_stderr(simulation, status):
-    fail_one_after_another(simulation)
-    (fault, cause, _), notes = status()
-    assert fault.startswith("report: customer-4: last run failed at ")
+    (fault, cause, giving_up, _), notes = status()
+    assert fault.startswith("report: 5 runs are missing since ")
+    assert "for customer-4, customer-3, customer-2 and 2 more" in fault
+    assert fault.endswith(f"; {REPAIR} report")
     assert cause == "  exit 3"
-    assert notes == [
-        "slimjobs: report: 5 schedules are failing, the newest is customer-4",
-        f"slimjobs: report: to make up for all its schedules: {MONDAY} report",
-    ]
+    assert giving_up == "  if you do not need this work: slimjobs dismiss report"
+    assert notes == []
+    assert status(on_terminal=True) == status()
     [document], json_notes = status("--json")
-    assert json.loads(document)["Jobs"] == {"report": [fault.removeprefix("report: customer-4: ")]}
-    assert json_notes == notes
+    [text] = json.loads(document)["Jobs"]["report"]
+    assert text.endswith(f"; {REPAIR} report")
+    assert json_notes == []
 
 
 def test_single_failing_schedule_and_healthy_ones_add_nothing_to_stderr(simulation, status):
     subscribe(simulation, "invoice", 5)
     assert status(code=0)[1] == []
     fail_one_after_another(simulation, count=1)
-    assert status()[1] == []
+    lines, notes = status()
+    assert lines[0].startswith("report: customer-0: last run failed at ")
+    assert notes == []
 
 
-def test_alias_is_that_of_the_subject_even_if_another_schedule_is_the_newest(simulation):
+def test_alias_is_that_of_the_newest_failure(simulation):
     subscribe(simulation, "report", 3, "{} 9 * * *")
     simulation.job("report", exit_codes=[3, 3, 0])
     simulation.advance(10 * HOUR)
     [entry] = simulation.client.attention()
     assert entry.failing_schedules == 2
-    assert entry.alias == "customer-0"
+    assert entry.alias == "customer-1"
     assert entry.newest_failing == "customer-1"
 
 
@@ -94,20 +89,12 @@ def test_name_under_default_has_its_own_count_and_command(simulation):
     fail_one_after_another(simulation, "acme")
     [entry] = (each for each in simulation.client.attention() if each.failing_schedules)
     assert entry.failing_schedules == 5
-    assert entry.make_up_command == f"{MONDAY} acme"
+    assert entry.make_up_command == f"{REPAIR} acme"
 
 
 def test_role_learns_nothing_about_the_schedules_of_other_jobs(simulation):
     fail_one_after_another(simulation)
     assert Client(simulation.url, token=simulation.tokens["reader"]).attention() == []
-
-
-def test_days_cover_each_owed_time_in_its_own_zone(simulation):
-    simulation.client.set_schedule("report", "west", "0 20 * * *", time_zone="America/Los_Angeles")
-    simulation.client.set_schedule("report", "east", "0 6 * * *", time_zone="Pacific/Auckland")
-    simulation.outage(20 * HOUR)
-    commands = {each.make_up_command for each in simulation.client.attention()}
-    assert commands == {"slimjobs schedule run --from 2030-01-06 --to 2030-01-08 report"}
 
 
 def test_command_makes_up_for_all_that_is_owed(simulation, status):
@@ -119,7 +106,7 @@ def test_command_makes_up_for_all_that_is_owed(simulation, status):
     done = slimjobs_in_process(*arguments, "--yes", SLIMJOBS_URL=simulation.url, SLIMJOBS_TOKEN=token)
     assert done.returncode == 0, done.stderr
     simulation.advance(60)
-    assert len(simulation.attempts) == 4
+    assert len(simulation.attempts) == 2  # without CatchUpSeconds, a schedule is one item
     assert status(code=0)[0][0] == "nothing needs attention"
 
 
@@ -127,19 +114,9 @@ def test_paused_schedules_and_those_with_a_run_need_no_command(simulation):
     subscribe(simulation, "report", 3)
     simulation.outage(10 * HOUR)
     simulation.client.pause_schedule("report", "customer-0")
-    assert [each.make_up_command for each in simulation.client.attention()] == [f"{MONDAY} report"] * 2
+    assert [each.make_up_command for each in simulation.client.attention()] == [f"{REPAIR} report"]
     simulation.client.run_schedule("report", "customer-1", make_up_for=datetime(2030, 1, 7, 9, tzinfo=UTC))
     assert [each.make_up_command for each in simulation.client.attention()] == [None]
-
-
-def test_terminal_does_not_repeat_the_command_that_a_remedy_has(simulation, status):
-    subscribe(simulation, "report", 2)
-    simulation.outage(34 * HOUR)
-    lines, _ = status(on_terminal=True)
-    ending = "; 2 times since 2030-01-07 have no run; slimjobs schedule run --from 2030-01-07 --to 2030-01-08 report"
-    assert lines[0].endswith(ending)
-    assert lines[1].endswith(ending)
-    assert lines[2] == "0 running, 0 queued"
 
 
 def test_only_a_terminal_shows_an_outage_whose_times_are_settled(simulation, status):
@@ -157,34 +134,19 @@ def test_only_a_terminal_shows_an_outage_whose_times_are_settled(simulation, sta
     assert simulation.client.attention() == []
 
 
-def test_counts_are_right_beyond_the_listed_entries_and_no_job_hides_another(simulation, status):
+def test_each_job_has_one_fault_however_many_schedules_were_skipped(simulation, status):
     subscribe(simulation, "invoice", 120)
     subscribe(simulation, "report", 4)
     subscribe(simulation, "acme", 2)
     simulation.outage(10 * HOUR)
-    lines, [notice] = status(on_terminal=True)
-    assert notice.startswith("slimjobs: notice: The service was down at least from ")
-    assert [line.partition(": its run for ")[0] for line in lines] == [
-        "1 more schedules were skipped; slimjobs schedule list",
-        "acme: customer-0",
-        f"acme: to make up for all its schedules: {MONDAY} acme",
-        "invoice: 120 schedules were skipped, such as customer-0",
-        f"invoice: to make up for all its schedules: {MONDAY} invoice",
-        "report: 4 schedules were skipped, such as customer-0",
-        f"report: to make up for all its schedules: {MONDAY} report",
-        "0 running, 0 queued",
-    ]
     lines, notes = status()
-    assert len(lines) == 102
-    assert lines[0] == "26 more schedules were skipped; slimjobs schedule list"
-    assert "slimjobs: invoice: 120 schedules were skipped" in notes
-
-
-def test_three_entries_are_not_folded(simulation, status):
-    subscribe(simulation, "report", 3)
-    simulation.outage(10 * HOUR)
-    lines, _ = status(on_terminal=True)
-    assert [line.partition(": its run")[0] for line in lines[:3]] == [f"report: customer-{each}" for each in range(3)]
+    assert [line.partition(" since ")[0] for line in lines[:-1:2]] == [
+        "acme: 2 runs are missing",
+        "invoice: 120 runs are missing",
+        "report: 4 runs are missing",
+    ]
+    assert notes == []
+    assert status("--json")[1] == []
 
 
 def deploy_required_parameter(simulation):

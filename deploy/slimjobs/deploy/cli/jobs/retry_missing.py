@@ -13,7 +13,7 @@ from typing import Final
 
 import click
 
-from slimjobs.client import Client, ClientError, MissingRetry
+from slimjobs.client import Client, ClientError, MissingRetry, RequestRefused
 from slimjobs.client.results import joined_retries
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments.confirmation import confirm, counted, needs_yes
@@ -27,10 +27,6 @@ MAX_LISTED_REFUSALS: Final = 10
 MAX_IDLE_POLLS: Final = 60
 """How long to wait for room while none of the job's own runs is queued. Other work may fill the queue for days."""
 
-_OLD_AFTER_NEWER: Final = (
-    "a newer run has succeeded, so old input would run after newer, which could roll a deployment back"
-)
-
 
 def retry_missing(
     client: Client, job: str, where: HistoryFilter, *, include_unknown: bool, dry_run: bool, yes: bool, as_json: bool
@@ -39,14 +35,18 @@ def retry_missing(
     send = partial(client.retry_missing, include_unknown=include_unknown, **where.for_client())
     if dry_run or not yes:
         result = send(dry_run=True)
-        if result.started and result.has_newer_success:
-            print_warning(f"warning: {_OLD_AFTER_NEWER}")
+        _warn_of_old_input(result)
         if not dry_run and not sys.stdin.isatty():
             raise needs_yes(f"{counted(result.started)} would be queued")
         if not dry_run and result.started:
             confirm(f"Queue {counted(result.started)}?")
     if not dry_run and (yes or result.started):
         result = _queue_all(client, job, send)
+        if yes:
+            _warn_of_old_input(result)
+    has_items = result.started or result.under_way or result.paused or result.unknown or result.refused
+    if not (has_items or result.is_queue_full) and where != HistoryFilter(job=job):
+        print_warning(f"no listed item matches the filters; `slimjobs missing {job}` lists all")
     if as_json:
         click.echo(json.dumps({key: value for key, value in result.raw.items() if key not in ("Next", "Detail")}))
     else:
@@ -55,6 +55,12 @@ def retry_missing(
         for line in _what_is_left(job, where, result):
             print_warning(line)
         raise CommandError(ExitCode.FAILED)
+
+
+def _warn_of_old_input(result: MissingRetry) -> None:
+    if result.started and result.has_newer_success:
+        risk = "old input would run after newer, which could roll a deployment back"
+        print_warning(f"warning: a newer run has succeeded, so {risk}")
 
 
 def _queue_all(client: Client, job: str, send: partial[MissingRetry]) -> MissingRetry:
@@ -67,8 +73,9 @@ def _queue_all(client: Client, job: str, send: partial[MissingRetry]) -> Missing
             part = send(after=total.next)
             idle_polls = 0 if part.started or _has_queued_runs(client, job) else idle_polls + 1
             total = joined_retries(total, part)
-    except (ClientError, CommandError, KeyboardInterrupt):
-        print_warning("stopped, and may have queued some runs; repeat the command for the others")
+    except (ClientError, CommandError, KeyboardInterrupt) as error:
+        if not isinstance(error, RequestRefused) or error.is_temporary:
+            print_warning("stopped, and may have queued some runs; repeat the command for the others")
         raise
     return total
 

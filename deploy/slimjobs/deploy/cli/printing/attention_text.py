@@ -76,7 +76,7 @@ def _is_stalled_schedule(entry: AttentionItem) -> bool:
 def _by_job_and_kind(entries: Sequence[AttentionItem]) -> dict[tuple[str, str, str], list[AttentionItem]]:
     similar = defaultdict(list)
     for entry in entries:
-        if entry.job is not None:
+        if entry.job is not None and not entry.missing:  # the text of missing work has its counts
             similar[entry.job, entry.kind, entry.severity].append(entry)
     return similar
 
@@ -86,12 +86,12 @@ def with_size(folded: Folded, text: str) -> str:
     alias = folded.entry.alias
     if folded.total > 1:
         return f"{_many(folded.entry, folded.total)}, such as {alias or 'this one'}: {text}"
-    return text if alias is None else f"{alias}: {text}"
+    return text if alias is None or folded.entry.missing > 1 else f"{alias}: {text}"
 
 
 def size_notes(faults: Sequence[AttentionItem]) -> list[str]:
     """The counts of faults that are listed one by one."""
-    many = (each for each in faults if each.job is not None and each.similar_count > MAX_UNFOLDED)
+    many = (each for each in faults if each.job and not each.missing and each.similar_count > MAX_UNFOLDED)
     return list(dict.fromkeys(f"{each.job}: {_many(each, each.similar_count)}" for each in many))
 
 

@@ -164,6 +164,17 @@ def test_group_is_one_item_and_only_its_retry_does_its_work():
     assert runs(scene, "batch") == []
 
 
+def test_item_of_a_group_that_repeats_a_failed_run_makes_it_under_way():
+    scene = AlertScene(jobs={"dump": JOB, "batch": replace(JOB, group_of=("dump",))})
+    failed = fail(scene, "acme")
+    item = commands.ItemRequest(overrides=Overrides(args=("acme",)))
+    group = scene.trigger(job="batch", items=(item,))
+    assert states(scene) == ["UnderWay"]
+    scene.send(commands.CancelRun(group, internal=True))
+    assert runs(scene) == [failed]
+    assert states(scene) == ["Missing"]
+
+
 @pytest.mark.parametrize("is_by_hand_first", [False, True])
 def test_schedule_and_a_run_by_hand_with_its_input_are_one_item(is_by_hand_first):
     scene = scene_with([plan("0 9 * * *", "acme")])

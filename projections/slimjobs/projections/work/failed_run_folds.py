@@ -155,7 +155,7 @@ def note_unfinished(state: State, run: RunId, version: Version) -> None:
     if row is None:
         return
     work = _work_of_unfinished(state, run)
-    for position in _done_by(row, work) if work.event.group is None else ():
+    for position in _done_by(row, work):
         entry = row.at(position)
         if work.event.debounce_until is not None or not is_unfinished(state, entry.next_run):
             row.put(position, entry._replace(next_run=run))
@@ -267,7 +267,7 @@ def _unfinished_with_work(state: State, name: str, failed: _Work, entry: Failed)
     )
     for run in chain(islice(active, MAX_EXAMINED), islice(queued, MAX_EXAMINED)):
         other = _work_of_unfinished(state, run)
-        if run != failed.event.run and other.work == entry.work and other.event.group is None:
+        if run != failed.event.run and other.work == entry.work:
             yield run
 
 

@@ -43,7 +43,7 @@ from slimjobs.eventlog.events.schedules import (
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 
-MAX_FIRES_PER_BATCH: Final = 256
+MAX_FIRES_PER_BATCH: Final = 64
 """At most this many per call; the rest wait for the next one. Ten thousand would delay heartbeats by a second."""
 
 MAX_LISTED_PER_BATCH: Final = 2_000

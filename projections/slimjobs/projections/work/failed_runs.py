@@ -36,6 +36,7 @@ NO_INPUT: Final = bytes(8)
 _ENTRY: Final = struct.Struct(">Q10s10s10s9s8s4s10sQQQ???")
 _SORTED_BY: Final = struct.Struct(">Q10s")
 ENTRY_BYTES: Final = _ENTRY.size
+_PART_BYTES: Final = 100 * ENTRY_BYTES
 
 
 class Field(enum.IntEnum):
@@ -107,18 +108,25 @@ class FailedRuns(msgspec.Struct, array_like=True, gc=False):
     def at(self, position: int) -> Failed:
         return Failed(*_ENTRY.unpack_from(self.packed, position * ENTRY_BYTES))
 
-    def entries(self, start: int = 0, stop: int = MAX_FAILED_RUNS + 1) -> Iterator[Failed]:
-        """Of a copy, so the list may change meanwhile."""
-        return starmap(Failed, _ENTRY.iter_unpack(self.packed[start * ENTRY_BYTES : stop * ENTRY_BYTES]))
+    def entries(self, after: tuple[int, RunId] = (0, NO_RUN)) -> Iterator[Failed]:
+        """Those that are sorted after this `at` and `run`. The list may change while they are read."""
+        while True:
+            start = self.position_after(*after) * ENTRY_BYTES
+            part = list(starmap(Failed, _ENTRY.iter_unpack(self.packed[start : start + _PART_BYTES])))
+            if not part:
+                return
+            yield from part
+            after = part[-1].at, part[-1].run
 
     def find(self, field: Field, value: bytes) -> list[int]:
-        """The positions of the entries with this value."""
+        """The positions of the entries with this value. Searching only one byte of each is ten times as fast."""
+        last_bytes = self.packed[field + len(value) - 1 :: ENTRY_BYTES]
         positions = []
-        found = self.packed.find(value)
-        while found >= 0:
-            if found % ENTRY_BYTES == field:  # the same bytes may also be in another field
-                positions.append(found // ENTRY_BYTES)
-            found = self.packed.find(value, found + 1)
+        position = last_bytes.find(value[-1])
+        while position >= 0:
+            if self.packed.startswith(value, position * ENTRY_BYTES + field):
+                positions.append(position)
+            position = last_bytes.find(value[-1], position + 1)
         return positions
 
     def position_after(self, at: int, run: RunId) -> int:

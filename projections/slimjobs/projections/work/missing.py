@@ -209,7 +209,7 @@ def _lists(state: State, job: str, scope: RunScope) -> Iterator[tuple[FailedRuns
 
 
 def _entries(row: FailedRuns, names: Container[bytes] | None, after: tuple[int, RunId]) -> Iterator[Failed]:
-    found = row.entries(row.position_after(*after))
+    found = row.entries(after)
     return found if names is None else (each for each in found if each.name in names)
 
 

@@ -205,6 +205,9 @@ def _manual_repair(job: str, summary: Summary) -> str:
 def repeat_command(state: State, item: Item, kept_since: int) -> str:
     """For one item. `kept_since`: the history has the runs that ended since then."""
     has_run = item.cause is not ItemCause.FOLLOW_UP_DROPPED and item.at >= kept_since
+    version = state.definition_for(item.job)
+    if version and version.definition.replace_queued and version.definition.requeue and state.level >= LIST_LEVEL:
+        has_run = False  # if a newer run has replaced its next try, a retry by its id is refused
     if item.run is not None and has_run and not item.is_outdated:
         return retry_command(item.job, item.run)
     if state.level < LIST_LEVEL and item.schedule is not None and item.instant is not None:

@@ -16,6 +16,8 @@ LATE_WORK: Final = "core/machine/test_late_work.py"
 GROWING: Final = "core/machine/test_growing_failure_alerts.py"
 REPLACED: Final = "core/machine/test_replaced_try_alerts.py"
 RETURNING: Final = "core/machine/test_returning_failure_alerts.py"
+OUTCOMES: Final = "core/machine/test_alert_outcomes.py"
+IN_STEPS: Final = "core/machine/test_alerts_in_steps.py"
 RECEIVER: Final = "simulation/test_fault_receiver.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -35,10 +37,10 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "alerts-success-with-other-input-resolves",
-        "projections/notifications/undone_folds.py",
-        "bool(undone.input) and undone.input == self.work.input",
-        "True",
-        MONTHS,
+        "projections/work/failed_run_folds.py",
+        "lambda each: each.work == work.work",
+        "lambda each: True",
+        (f"{OUTCOMES}::test_open_fault_causes_no_records_and_its_end_leaves_nothing_behind",),
     ),
     Mutant(
         "alerts-failure-is-deferred-for-ever",
@@ -85,8 +87,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "alerts-schedules-must-triple",
         "core/machine/alerts/growth.py",
-        "2 * reported_schedules",
-        "3 * reported_schedules",
+        "2 * reported,",
+        "3 * reported,",
         (f"{URGENCY}[second_schedule_fails-0]",),
     ),
     Mutant(
@@ -126,16 +128,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "alerts-failure-with-catch-up-waits-for-the-next-time",
-        "core/machine/alerts/holding.py",
-        "= not window_ms(state, schedule)",
-        "= True",
+        "projections/work/missing.py",
+        "next_chance=0 if under_way == total else END_OF_TIME",
+        "next_chance=0",
         (f"{RETURNING}::test_it_is_sent_at_once_with_catch_up_since_the_next_time_does_not_replace_it",),
     ),
     Mutant(
         "alerts-schedule-in-two-hours-is-due-soon",
         "core/machine/alerts/holding.py",
-        "now_ms + HOLD_MS",
-        "now_ms + 2 * HOLD_MS",
+        "missing.next_chance <= now_ms + HOLD_MS",
+        "missing.next_chance <= now_ms + 2 * HOLD_MS",
         (f"{RETURNING}::test_it_is_sent_at_once_if_a_schedule_is_not_due_within_the_hour",),
     ),
     Mutant(
@@ -169,10 +171,31 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "alerts-any-rare-schedule-ends-the-hold",
         "core/machine/alerts/holding.py",
-        "    if next_runs:",
-        "    if not all(_is_due_soon(each, now_ms) for each in state.schedules.of(row.job)):\n"
+        "    if missing.of_schedules:",
+        "    if any(each.next_due > now_ms + HOLD_MS for each in state.schedules.of(fault.job)):\n"
         "        return 0\n"
-        "    if next_runs:",
-        (f"{RECEIVER}::test_failure_of_the_hourly_schedule_returns_only_when_that_is_removed",),
+        "    if missing.of_schedules:",
+        (f"{RECEIVER}::test_failure_of_the_hourly_schedule_is_held_back_beside_a_rare_one",),
+    ),
+    Mutant(
+        "alerts-fault-ends-although-a-step-has-missed-work",
+        "core/machine/alerts/known_faults.py",
+        "    if comparison.may_have_missed_work(row.job):",
+        "    if False:",
+        (f"{IN_STEPS}::test_edit_that_gives_the_schedule_a_new_id_does_not_end_its_fault",),
+    ),
+    Mutant(
+        "alerts-fault-begins-with-work-that-is-gone",
+        "core/machine/alerts/reporter.py",
+        "if changes.begins_with_work_that_is_gone(state, found):",
+        "if False:",
+        (f"{IN_STEPS}::test_work_that_is_given_up_meanwhile_is_never_resolved",),
+    ),
+    Mutant(
+        "alerts-every-nightly-failure-is-new",
+        "core/machine/alerts/growth.py",
+        "any(_is_first_failure(state, each) for each in unreported)",
+        "True",
+        (f"{GROWING}::test_work_that_fails_again_after_a_quiet_day_is_nothing_new",),
     ),
 )

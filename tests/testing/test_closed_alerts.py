@@ -23,12 +23,36 @@ def test_closed_names_the_input_that_was_not_retried(retried, other, is_held_bac
             runs[customer] = client.trigger("bill", parameters={"CUSTOMER": customer})
             simulation.advance(600)
         client.retry(runs[retried])
+        simulation.advance(600)
+        client.dismiss("bill")
         simulation.advance(86_400)
         last = {each.webhook: each.body for each in simulation.notifications}
-        [attempt] = (each for each in simulation.attempts if each.run_id == runs[other].id)
+    run = runs[other].id
     [entry] = last["app"]["data"]["Ended"]
-    assert attempt.finished_at.isoformat(timespec="seconds") in entry["Text"]
-    assert (entry["Outcome"], entry["Remedy"]) == ("Closed", f"slimjobs retry bill/{attempt.run_id}")
-    assert (entry["Id"], entry["ExitCode"]) == (attempt.run_id, attempt.exit_code)
-    assert entry["Parameters"] == {"CUSTOMER": other}
-    assert (other in last["chat"]["text"], retried in last["chat"]["text"]) == (True, False)
+    assert entry["Text"] == f"1 run is given up ({run}: dismissed)"
+    assert (entry["Outcome"], entry["Remedy"]) == ("Closed", f"slimjobs retry bill/{run}")
+    is_latest_failure = other == "globex"  # the state has the details of only that one
+    assert entry.get("Parameters") == ({"CUSTOMER": other} if is_latest_failure else None)
+    assert retried not in last["chat"]["text"]
+    assert runs[retried].id not in last["chat"]["text"]
+
+
+def test_advised_command_repeats_a_failure_whose_replacement_was_cancelled():
+    job = {
+        "Command": ["render"],
+        "ReplaceQueued": True,
+        "Requeue": {"Times": 2, "DelaySeconds": 3600},
+    }
+    with Simulation(
+        {"Webhooks": {"chat": WEBHOOK | {"Format": "Slack"}}, "Configurations": {"render": job}}
+    ) as simulation:
+        client = simulation.client
+        simulation.job("render", exit_codes=[1, 0])
+        client.trigger("render", concurrency_key="page")
+        simulation.advance(600)
+        client.cancel(client.trigger("render", concurrency_key="page"))
+        simulation.advance(600)
+        assert "To run it again: slimjobs retry --missing render" in simulation.notifications[-1].body["text"]
+        client.retry_missing("render")
+        simulation.advance(600)
+        assert simulation.notifications[-1].body["text"].startswith("Resolved: render")

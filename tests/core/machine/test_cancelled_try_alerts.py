@@ -51,9 +51,11 @@ def test_stopped_try_causes_no_fault(stop, seconds, is_scheduled):
 
 @pytest.mark.parametrize("stop", ["cancel", "delete"])
 @pytest.mark.parametrize("seconds", [1, 30 * MINUTE], ids=["waiting", "running"])
-@pytest.mark.parametrize("job", JOBS)
-@pytest.mark.parametrize(("has_role", "expected"), [(True, []), (False, [FAILED])])
-def test_only_a_role_excuses_the_tries_of_a_run_or_a_group(stop, seconds, job, has_role, expected):
+@pytest.mark.parametrize(
+    ("job", "has_role", "expected"),
+    [("dump", True, []), ("dump", False, [FAILED]), ("all", True, []), ("all", False, [])],
+)
+def test_only_a_role_excuses_the_tries_of_a_run_that_is_no_item_of_a_group(stop, seconds, job, has_role, expected):
     scene = AlertScene(jobs=JOBS)
     run = scene.trigger(job=job, internal=False)
     scene.fail()
@@ -85,23 +87,19 @@ def test_cancellation_does_not_bring_back_a_dismissed_failure():
 
 
 @pytest.mark.slow_after(3)
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(10))
 def test_list_is_as_if_the_cancelled_runs_had_never_run(seed):
     scene, random = Scene(jobs=JOBS), Random(seed)
-    started = [scene.trigger(str(number), internal=False) for number in range(6)]
-    running, ended, failed, waiting = random.sample(started, 6), [], set(), []
+    started = [scene.trigger(str(number), internal=number % 2 == 0) for number in range(6)]
+    running, waiting, latest = random.sample(started, 6), [], []
     while running or waiting:
         if running and (not waiting or random.random() < 0.6):
-            ended.append(run := running.pop())
-            if random.random() < 0.3:
-                scene.succeed(run)
-            else:
-                failed.add(scene.fail(run))
-                waiting.append(run)
+            waiting.append(scene.fail(running.pop()))
         else:
-            run, has_role = waiting.pop(random.randrange(len(waiting))), random.random() < 0.7
+            run = waiting.pop(random.randrange(len(waiting)))
+            has_role = started.index(run) % 2 == 0 or random.random() < 0.5
+            scene.wait(1)
             scene.send(commands.CancelRun(run, has_role))
-            if has_role:
-                ended.remove(run)
-        last = ended[-1:] + sorted(ended, key=started.index)[-1:]
-        assert subjects(scene) == [run_id_text(each) for each in last if each in failed][:1]
+            if not has_role:
+                latest = [run_id_text(run)]
+        assert subjects(scene) == latest

@@ -135,17 +135,15 @@ def test_outage_that_skips_a_thousand_schedules_is_one_short_message():
     scene.outage(2 * HOUR)
     scene.fail_once("other")
     [began] = scene.wait(3 * HOUR)
-    assert counts([began]) == [(1001, 0, 0)]
-    notice, _, faults = began.message.text.partition("\n\n")
-    assert len(notice) < 300
-    assert len(faults) < 3000
-    assert began.summary == {"Began": [("RunFailed", "other")] + [("ScheduleSkipped", "dump")] * 9, "Notices": [OUTAGE]}
-    assert "991 more faults began" in began.message.text
-    assert (len(scene.state.faults.by_key), scene.state.faults.others) == (11, (("ScheduleSkipped", 990),))
+    assert began.summary == {"Began": [("RunFailed", "other"), ("ScheduleSkipped", "dump")], "Notices": [OUTAGE]}
+    assert len(began.message.text) < 1500
+    assert "dump: 1000 runs are missing since 2023-11-15T01:00:00+00:00, in 1000 schedules" in began.message.text
+    assert set(scene.state.faults.by_key) == {"RunFailed/dump", "RunFailed/other"}
     scene.outage(5)
     assert scene.wait(HOUR) == []
     scene.send(commands.DismissJob("dump", True))
-    assert counts(scene.wait(3 * HOUR)) == [(0, 1000, 1)]
+    [ended] = scene.wait(3 * HOUR)
+    assert ended.message.text.startswith("Closed: dump: 1000 runs are given up (")
 
 
 def test_failure_beyond_the_remembered_ones_is_named_within_an_hour():
@@ -215,7 +213,7 @@ def test_skip_does_not_end_before_the_next_run_has_succeeded():
     scene = AlertScene([plan("0 1,4 * * *")])
     scene.outage(2 * HOUR)
     assert summaries(scene.wait(3 * HOUR)) == [{"Began": [("ScheduleSkipped", "dump")], "Notices": [OUTAGE]}]
-    assert scene.faults() == []
+    assert len(scene.active()) == 1
     scene.succeed()
     assert summaries(scene.wait(MINUTE)) == [{"Ended": [("ScheduleSkipped", "dump")]}]
 

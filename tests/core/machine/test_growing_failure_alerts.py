@@ -3,7 +3,9 @@
 from itertools import permutations
 
 import pytest
+from msgspec.structs import replace
 
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.core.machine.support.alert_scene import AlertScene, failures, many_jobs, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
@@ -49,32 +51,71 @@ def test_early_messages_are_half_an_hour_apart():
     first, second = received + scene.wait(20 * HOUR)
     assert (failing([first, second]), round(second.second - first.second)) == ([2, 10], 30 * MINUTE)
     assert second.message.subject == "Reminder: dump failed in 10 schedules"
-    assert "\nFailing schedules: 10\n" in second.message.text
+    assert "10 runs are missing since 2023-11-15T01:00:00+00:00, in 10 schedules" in second.message.text
 
 
-@pytest.mark.parametrize("then", ["fail_once", "succeed_once"])
-def test_message_names_the_newest_schedule_whatever_ends_after_it(then):
+@pytest.mark.parametrize(("then", "count"), [("fail_once", 3), ("succeed_once", 2)])
+def test_message_counts_all_items_and_has_the_cause_of_the_latest(then, count):
     scene = customers(2)
-    run = run_id_text(scene.fail())
-    getattr(scene, then)("dump", "other input")
-    [early] = scene.wait(MINUTE)
-    [entry] = early.data["Ongoing"]
-    assert entry["Text"] == "its schedule '0 2 15 * *' failed at 2023-11-15T02:02:00+00:00"
-    assert entry["Remedy"] == f"slimjobs retry dump/{run}"
-    [listed] = scene.entries()
-    assert listed.text.startswith("last run failed" if then == "fail_once" else "its schedule '0 1 15 * *' failed")
-
-
-def test_schedule_that_fails_again_is_not_the_newest():
-    scene = AlertScene([plan("0 2 * * *", "new"), plan("1 * * * *", "broken")])
-    for _ in range(2):
-        scene.fail()
-        scene.wait(HOUR)
-    scene.fail()
+    scheduled = scene.fail()
     scene.wait(1)
+    triggered = getattr(scene, then)("dump", "other input")
+    [entry] = scene.wait(2 * MINUTE)[-1].data["Ongoing"]
+    assert entry["Text"].startswith(f"{count} runs are missing since 2023-11-15T01:00:00+00:00, in 2 schedules;")
+    assert entry["Id"] == run_id_text(triggered if then == "fail_once" else scheduled)
+    assert entry["Remedy"] == "slimjobs retry --missing dump"
+
+
+@pytest.mark.parametrize(("hours", "is_sent"), [(23, False), (25, True)])
+def test_first_new_failure_after_a_quiet_day_is_sent_at_once_and_the_next_is_not(hours, is_sent):
+    scene = AlertScene()
+    scene.fail_once("dump", "a")
+    scene.wait(hours * HOUR)
+    scene.outage(5)
+    run = run_id_text(scene.fail_once("dump", "b"))
+    assert [each.data["Ongoing"][0]["Id"] for each in scene.wait(2 * MINUTE)] == [run] * is_sent
+    scene.fail_once("dump", "c")
+    assert scene.wait(50 * MINUTE) == []
+
+
+@pytest.mark.parametrize("is_scheduled", [False, True])
+def test_work_that_fails_again_after_a_quiet_day_is_nothing_new(is_scheduled):
+    scene = AlertScene([plan("0 1 * * *")] * is_scheduled)
+    fail = scene.fail if is_scheduled else scene.fail_once
+    scene.wait(HOUR)
+    fail()
+    assert len(scene.wait(DAY + HOUR)) == 2
+    fail()
+    assert scene.wait(20 * HOUR) == []
+
+
+def test_first_failure_of_a_skipped_schedule_is_sent_at_once():
+    scene = AlertScene([plan("0 1,4 15 * *")])
+    scene.outage(2 * HOUR)
+    assert len(scene.wait(2 * HOUR)) == 1
     scene.fail()
-    [early] = scene.wait(MINUTE)
-    assert "its schedule '0 2 * * *' failed" in early.message.text
+    assert summaries(scene.wait(MINUTE)) == [{"Ongoing": [FAILED]}]
+
+
+@pytest.mark.parametrize(("hours", "messages"), [(20, 0), (25, 1)])
+def test_follow_up_that_is_dropped_after_a_quiet_day_is_sent_at_once(hours, messages):
+    scene = AlertScene(jobs={"first": replace(JOB, on_success=("dump",)), "dump": replace(JOB, max_queued_jobs=1)})
+    scene.trigger(overrides=Overrides(not_before=scene.world.now.wall_ms + 9000 * DAY))
+    scene.succeed_once("first", "a")
+    scene.wait(hours * HOUR)
+    scene.succeed_once("first", "b")
+    assert [each.summary["Ongoing"][0] for each in scene.wait(2 * HOUR)] == [FAILED] * messages
+
+
+def test_job_whose_last_failure_was_pushed_out_has_had_no_quiet_day(monkeypatch):
+    monkeypatch.setattr("slimjobs.projections.notifications.faults.FAILING_JOBS_KEPT", 2)
+    scene = AlertScene(jobs=many_jobs(3))
+    received = []
+    for customer in "ab":
+        for job in scene.jobs:
+            scene.fail_once(job, customer)
+        received += scene.wait(2 * HOUR)
+    assert len(received) == 1
 
 
 def test_failed_request_does_not_mute_the_first_failing_schedule():
@@ -109,7 +150,7 @@ def test_failures_of_one_schedule_do_not_count_as_requests():
 
 
 def test_failures_between_successes_begin_a_fault_and_its_end_does_not_restart_the_doubling():
-    scene, received = AlertScene(), []
+    scene, received = AlertScene(jobs={"dump": replace(JOB, any_success_counts=True)}), []
     for number in range(31):
         scene.fail_once("dump", str(number))
         scene.succeed_once()

@@ -12,6 +12,7 @@ from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, M
 
 FAILED, OTHER, SKIPPED = ("RunFailed", "dump"), ("RunFailed", "other"), ("ScheduleSkipped", "dump")
 STUCK = ("RunStuck", "dump")
+LIMITED = ("QueueLimited", "dump")
 TWO_JOBS = {"dump": JOB, "other": JOB}
 
 
@@ -100,41 +101,41 @@ def test_new_leader_does_not_end_a_held_back_fault_of_which_it_has_yet_to_hear()
     assert summaries(scene.wait(5 * MINUTE)) == [{"Began": [STUCK]}]
 
 
-def open_skip_after_a_flap():
-    """A further failure of `dump` will be held back. Its schedule is due at 01:00, during an outage."""
-    scene = AlertScene([plan("0 1 15 * *", "scheduled")], TWO_JOBS)
+def open_limit_after_a_flap():
+    """A further failure of `dump` will be held back."""
+    scene = AlertScene(jobs={"dump": replace(JOB, number_parallel_job=2), "other": JOB})
     flap(scene)
-    scene.outage(2 * HOUR)
-    assert summaries(scene.wait(5 * MINUTE)) == [{"Began": [SKIPPED], "Notices": [OUTAGE]}]
+    scene.send(commands.RestrictQueue(QueueLimitChanged("dump", 1)))
+    assert summaries(scene.wait(HOUR + 5 * MINUTE)) == [{"Began": [LIMITED]}]
     return scene
 
 
-def end_skip(scene):
-    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+def end_limit(scene):
+    scene.send(commands.RestrictQueue(QueueLimitChanged("dump", None)))
 
 
 @pytest.mark.parametrize("other_job_fails", [False, True])
 def test_failure_is_not_held_back_past_the_end_of_its_jobs_other_fault(other_job_fails):
     """Otherwise the last message about the job would end a fault while the job is failing."""
-    scene = open_skip_after_a_flap()
+    scene = open_limit_after_a_flap()
     if other_job_fails:
         scene.fail_once("other")
         scene.wait(5 * MINUTE)
     scene.fail_once()
     assert scene.wait(5 * MINUTE) == []
-    end_skip(scene)
-    assert summaries(scene.wait(5 * MINUTE)) == [{"Began": [FAILED], "Ended": [SKIPPED]}]
+    end_limit(scene)
+    assert summaries(scene.wait(5 * MINUTE)) == [{"Began": [FAILED], "Ended": [LIMITED]}]
 
 
 def test_failure_that_is_gone_again_stays_held_back_when_its_jobs_other_fault_ends():
-    scene = open_skip_after_a_flap()
+    scene = open_limit_after_a_flap()
     assert flap(scene) == []
-    end_skip(scene)
-    assert summaries(scene.wait(5 * MINUTE)) == [{"Ended": [SKIPPED]}]
+    end_limit(scene)
+    assert summaries(scene.wait(5 * MINUTE)) == [{"Ended": [LIMITED]}]
 
 
 def test_skip_that_returned_and_was_dismissed_is_in_the_daily_message():
-    scene, received = AlertScene([plan("0 1,3 15 * *")]), []
+    scene, received = AlertScene([plan("0 1,3,5 15 * *")]), []
     for _ in range(2):
         scene.outage(2 * HOUR)
         received += scene.wait(5 * MINUTE)
@@ -145,7 +146,8 @@ def test_skip_that_returned_and_was_dismissed_is_in_the_daily_message():
         {"Ended": [SKIPPED]},
         {"Notices": [OUTAGE]},
     ]
-    [daily] = scene.wait(DAY)
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    [daily] = scene.wait(DAY - HOUR)
     assert daily.data["Ended"][0]["Remedy"].endswith("--for 2023-11-15T03:00:00Z")
 
 
@@ -186,8 +188,8 @@ def test_end_goes_with_the_next_message_or_after_an_hour_and_the_last_one_at_onc
 
 @pytest.mark.parametrize("frequent", [12, 150])
 def test_message_names_first_what_no_coming_run_will_mend(frequent):
-    schedules = {"dump": [plan("0 * * * *", str(each)) for each in range(frequent)], "other": [plan("30 0 15 * *")]}
-    scene = AlertScene(schedules, TWO_JOBS)
+    schedules = {**dict.fromkeys(many_jobs(frequent), (plan("0 * * * *"),)), "other": (plan("30 0 15 * *"),)}
+    scene = AlertScene(schedules, dict.fromkeys(schedules, JOB))
     scene.outage(3 * HOUR + 10 * MINUTE)
     [began] = scene.wait(5 * MINUTE)
     assert began.message.subject == f"other missed a scheduled time, and {frequent} more faults; the service was down"
@@ -230,7 +232,7 @@ def test_new_notice_brings_the_daily_message_forward_and_a_restart_does_not_repe
     scene.trigger()
     _, daily = scene.wait(DAY + 20 * MINUTE)
     assert daily.summary == {"Ongoing": [OTHER], "Notices": [("WorkLate", "dump")]}
-    assert "If it is intended: slimjobs dismiss dump" in daily.message.text
+    assert "If it is intended: slimjobs dismiss --notices dump" in daily.message.text
     scene.outage(5)
     [following] = scene.wait(DAY)
     assert (following.summary, round(following.second - daily.second)) == (daily.summary, DAY)

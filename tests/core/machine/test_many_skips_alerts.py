@@ -1,59 +1,50 @@
-"""A job with many skipped schedules causes few messages, hides no other job, and ends when its work is done."""
+"""A job's skipped times are one fault, which hides no other job. Those that are under way need no alert."""
 
-import msgspec
 import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.definitions import Parameter
-from slimjobs.eventlog.events.schedules import schedule_id_text
-from tests.core.machine.support.alert_scene import AlertScene, counts, summaries
+from slimjobs.eventlog.events.faults import FaultMessageQueued, FaultsChanged, ReportedFault
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
+from tests.core.machine.support.alert_scene import OUTAGE, AlertScene, counts, summaries
+from tests.core.machine.support.subscriptions import events
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, plan
-from tests.simulation.fault_receiver import FaultReceiver
 
 WIDE = replace(JOB, number_parallel_job=50)
 REFUSING = replace(WIDE, parameters=(Parameter("FORMAT", required=True),))
+CATCHING_UP = replace(JOB, catch_up_seconds=7 * DAY)
 ONE_O_CLOCK = MIDNIGHT_MS + 1000 * HOUR
-OTHER = ("ScheduleSkipped", "other")
-
-
-def each_minute(count):
-    """Daily schedules, from 01:00 on."""
-    return [plan(f"{number % 60} {1 + number // 60} * * *", str(number)) for number in range(count)]
+SKIPPED = ("ScheduleSkipped", "dump")
 
 
 def at_one(count):
-    return [plan("0 1 * * *", str(number)) for number in range(count)]
+    return [plan("0 1 15 * *", str(number)) for number in range(count)]
 
 
-def deploy(scene, job):
-    scene.jobs = dict.fromkeys(scene.jobs, job)
-    scene.declare(scene.schedules)
-
-
-def subscribed_scene(plans, of_other=(), **settings):
-    scene = AlertScene((), {"dump": WIDE, "other": WIDE}, **settings)
-    for job, of_job in (("dump", plans), ("other", of_other)):
-        for each in of_job:
+def refusing_scene(count, of_other=()):
+    """A schedule of `dump` is refused each minute from 01:00 on. The deployment's problems have been sent."""
+    scene = AlertScene((), {"dump": WIDE, "other": WIDE})
+    each_minute = [plan(f"{number} 1 * * *", str(number)) for number in range(count)]
+    for job, plans in (("dump", each_minute), ("other", of_other)):
+        for each in plans:
             scene.send(commands.AddSchedule(scene.new_id(), job, each, True))
-    return scene
-
-
-def refusing_scene(plans, of_other=(), **settings):
-    """The problems of the wrong deployment have been sent, and stay open."""
-    scene = subscribed_scene(plans, of_other, **settings)
-    deploy(scene, REFUSING)
+    scene.jobs = dict.fromkeys(scene.jobs, REFUSING)
+    scene.declare(())
     scene.wait(10 * MINUTE)
     return scene
 
 
-def began_and_ended(received):
-    return [(began, ended) for began, ended, _ in counts(received)]
+def after_outage(count, **settings):
+    scene = AlertScene(at_one(count), {"dump": WIDE}, **settings)
+    scene.outage(2 * HOUR)
+    return scene
 
 
-def make_up(scene, numbers, job="dump"):
+def make_up(scene, numbers):
     for number in numbers:
-        scene.send(commands.RunSchedule(job, scene.schedule(number, job), scene.new_id(), True, instant=ONE_O_CLOCK))
+        scene.send(commands.RunSchedule("dump", scene.schedule(number), scene.new_id(), True, instant=ONE_O_CLOCK))
 
 
 def succeed_all(scene):
@@ -61,165 +52,146 @@ def succeed_all(scene):
         scene.succeed()
 
 
-def total(received, name):
-    return sum(each.data[f"{name}Count"] for each in received)
+def entries(received, name):
+    return [entry for each in received for entry in each.data[name]]
 
 
-def broken_rules(received):
-    receiver = FaultReceiver()
-    return [rule for each in received for rule in receiver.receive(msgspec.to_builtins(each.message.payload))]
-
-
-@pytest.mark.slow
-def test_three_skips_are_sent_at_once_and_further_ones_every_hour():
-    scene = refusing_scene(each_minute(120))
-    received = scene.wait(10 * HOUR)
-    assert [int(each.second - HOUR) // MINUTE for each in received] == [0, 1, 2, 62, 122]
-    assert total(received, "Began") == 120
-    first_keys = [f"ScheduleSkipped/dump/{schedule_id_text(scene.schedule(number))}" for number in range(3)]
-    assert [each.data["Began"][0]["Key"] for each in received[:3]] == first_keys
-
-
-@pytest.mark.slow
-def test_same_skips_on_the_next_days_cause_only_the_daily_message():
-    scene = refusing_scene(each_minute(120))
-    scene.wait(10 * HOUR)
-    assert began_and_ended(scene.wait(3 * DAY)) == [(0, 0)] * 3
-
-
-def test_new_leader_neither_repeats_nor_loses_skips():
-    scene = refusing_scene(each_minute(40))
+def test_skips_begin_one_fault_and_are_sent_again_only_as_they_double():
+    scene = refusing_scene(40)
     received = scene.wait(HOUR + 20)
     for _ in range(4):
         scene.outage(5)
-        received += scene.wait(20 * MINUTE)
-    assert began_and_ended(received) == [(1, 0), (1, 0), (1, 0), (37, 0)]
+        received += scene.wait(30 * MINUTE)
+    assert [each["Key"] for each in entries(received, "Began")] == ["RunFailed/dump"]
+    assert len(received) <= 3
+    assert counts(scene.wait(DAY)) == [(0, 0, received[-1].data["OngoingCount"])]
 
 
-def test_skip_of_another_job_is_sent_at_once():
-    scene = refusing_scene(each_minute(120), [plan("50 2 * * *")])
-    scene.wait(2 * HOUR + 37 * MINUTE)
-    [message] = scene.wait(2 * MINUTE)
-    assert OTHER in message.summary["Began"]
+def test_skip_of_another_job_is_sent_when_the_service_stops_trying():
+    scene = refusing_scene(40, [plan("20 1 * * *")])
+    assert "other missed" not in repr(scene.wait(HOUR + 11 * MINUTE))
+    assert summaries(scene.wait(2 * MINUTE)) == [{"Began": [("ScheduleSkipped", "other")]}]
 
 
-def test_skip_of_another_job_is_named_beside_many_simultaneous_ones():
-    scene = refusing_scene(at_one(150), at_one(1))
-    [message] = scene.wait(3 * HOUR)
-    assert began_and_ended([message]) == [(151, 0)]
-    assert OTHER in message.summary["Began"]
-
-
-def test_skip_of_another_job_is_not_cancelled_out_by_ends():
-    scene = refusing_scene(at_one(40), [plan("10 1 * * *")])
-    scene.wait(55 * MINUTE)
-    for number in range(20, 30):
-        scene.send(commands.PauseSchedule("dump", scene.schedule(number), paused=True, internal=True))
-    [message] = scene.wait(5 * MINUTE)
-    assert message.summary == {"Began": [OTHER]}
-    assert began_and_ended([message]) == [(1, 10)]
-
-
-def test_skips_end_only_when_their_runs_have_succeeded():
-    scene = AlertScene(at_one(30), {"dump": WIDE})
-    scene.outage(2 * HOUR)
+def test_skips_end_only_when_all_their_runs_have_succeeded():
+    scene = after_outage(30)
     [began] = scene.wait(2 * HOUR)
+    assert began.message.text.count("slimjobs retry --missing dump") == 1
     make_up(scene, range(30))
+    for _ in range(29):
+        scene.succeed()
     assert scene.wait(2 * HOUR) == []
-    succeed_all(scene)
-    [ended] = scene.wait(3 * HOUR)
-    assert counts([ended]) == [(0, 30, 0)]
-    assert {each["Key"] for each in ended.data["Ended"]} == {each["Key"] for each in began.data["Began"]}
-    assert {each["Outcome"] for each in ended.data["Ended"]} == {"Resolved"}
+    scene.succeed()
+    [entry] = entries(scene.wait(MINUTE), "Ended")
+    assert (entry["Key"], entry["Kind"], entry["Outcome"]) == ("RunFailed/dump", "ScheduleSkipped", "Resolved")
 
 
-def test_subject_does_not_call_counted_skips_resolved():
-    scene = AlertScene(at_one(11), {"dump": WIDE})
+def test_reminder_tells_what_is_missing_now():
+    scene = after_outage(3)
+    scene.wait(23 * HOUR)
+    make_up(scene, range(3))
+    scene.succeed()
+    [entry] = entries(scene.wait(HOUR + MINUTE), "Ongoing")
+    assert entry["Text"].startswith("2 runs are missing since")
+    assert entry["Text"].endswith("all are under way")
+
+
+def test_aliases_are_in_the_message_but_not_in_its_event():
+    scene = AlertScene()
+    for alias in ("acme", "bolt"):
+        scene.send(commands.SetSchedule(scene.new_id(), "dump", plan("0 1 15 * *"), True, alias=alias))
     scene.outage(2 * HOUR)
-    scene.wait(2 * HOUR)
-    make_up(scene, range(10))
-    succeed_all(scene)
+    [began] = scene.wait(5 * MINUTE)
     scene.send(commands.DismissJob("dump", True))
     [ended] = scene.wait(MINUTE)
-    assert ended.message.subject == "Ended: dump missed a scheduled time, and 10 more ended"
+    for alias in ("acme", "bolt"):
+        assert alias in began.message.text
+        assert alias in ended.message.text
+        assert alias not in repr([*events(scene, FaultMessageQueued), *events(scene, FaultsChanged)])
 
 
-def test_slow_recovery_causes_a_message_an_hour():
-    scene = AlertScene(at_one(30), {"dump": WIDE})
+# Times that are under way -------------------------------------------------------------------------------------------
+
+
+def test_catch_up_sends_only_the_notice_of_the_outage():
+    scene = AlertScene([plan("0 1,2,3 15 * *")], {"dump": CATCHING_UP})
+    scene.outage(4 * HOUR)
+    received = scene.wait(HOUR)
+    assert scene.faults() == [SKIPPED]
+    succeed_all(scene)
+    assert summaries(received + scene.wait(2 * DAY)) == [{"Notices": [OUTAGE]}]
+
+
+def test_catch_up_is_sent_a_day_after_its_own_outage():
+    scene = AlertScene({"dump": at_one(1), "other": [plan("0 12 15 * *")]}, {"dump": CATCHING_UP, "other": CATCHING_UP})
+    scene.outage(4 * HOUR)
+    scene.wait(7 * HOUR)
     scene.outage(2 * HOUR)
-    received = scene.wait(2 * HOUR)
-    for number in range(30):
-        make_up(scene, [number])
-        succeed_all(scene)
-        received += scene.wait(4 * MINUTE)
-    assert len(received) <= 4
-    assert total(received, "Ended") == 30
-    assert broken_rules(received) == []
+    received = scene.wait(5 * MINUTE)
+    scene.succeed(job="other")
+    assert summaries(received + scene.wait(15 * HOUR - 6 * MINUTE)) == [{"Notices": [OUTAGE]}]
+    assert SKIPPED in scene.wait(2 * MINUTE)[0].summary["Began"]
 
 
-@pytest.mark.slow
-def test_skips_that_are_each_made_up_before_the_next_cause_few_messages_day_after_day():
-    scene = subscribed_scene([plan(f"{3 * number} 1 * * *", str(number)) for number in range(20)])
-    days = []
-    for day in range(2):
-        received = scene.wait(round(day * DAY + HOUR - scene.second) - 10)
-        for number in range(20):
-            deploy(scene, REFUSING)
-            received += scene.wait(40)  # too short for the deployment's own alert
-            deploy(scene, WIDE)
-            instant = ONE_O_CLOCK + 1000 * (day * DAY + 3 * number * MINUTE)
-            if not scene.active():
-                scene.send(commands.RunSchedule("dump", scene.schedule(number), scene.new_id(), True, instant=instant))
-            succeed_all(scene)
-            received += scene.wait(140)
-        days.append(received + scene.wait(5 * HOUR))
-    assert summaries(days[0][:2]) == [{name: [("ScheduleSkipped", "dump")]} for name in ("Began", "Ended")]
-    assert max(map(len, days)) <= 8
-
-
-@pytest.mark.slow
-def test_skips_that_return_within_a_day_share_their_messages():
-    scene = refusing_scene(each_minute(10))
-    scene.wait(5 * HOUR)
-    scene.send(commands.DismissJob("dump", True))
-    scene.wait(HOUR)
-    received = scene.wait(DAY)
-    assert total(received, "Began") == 10
-    assert len([each for each in received if each.data["Began"]]) <= 2
-
-
-def test_alert_names_the_command_for_all_schedules_once():
-    scene = AlertScene(at_one(2), {"dump": WIDE})
-    scene.outage(2 * HOUR)
-    [began] = scene.wait(5 * MINUTE)
-    command = "slimjobs schedule run --from 2023-11-15 --to 2023-11-15 dump"
-    assert [each["MakeUpCommand"] for each in began.data["Began"]] == [command] * 2
-    assert began.message.text.count(f"To make up for all its schedules: {command}\n") == 1
-
-
-def test_alert_does_not_repeat_the_command_that_a_remedy_has():
-    scene = AlertScene(at_one(2), {"dump": WIDE})
-    scene.outage(DAY + 2 * HOUR)
-    [began] = scene.wait(5 * MINUTE)
-    command = "slimjobs schedule run --from 2023-11-15 --to 2023-11-16 dump"
-    assert [(each["Remedy"], each["MakeUpCommand"]) for each in began.data["Began"]] == [(command, command)] * 2
-    assert "To make up for all its schedules" not in began.message.text
-
-
-def test_alert_of_failing_schedules_names_the_command_too():
-    scene = AlertScene(at_one(2), {"dump": WIDE})
-    scene.wait(HOUR)
+def test_failed_make_up_is_sent_at_once():
+    scene = AlertScene([plan("0 1,2 15 * *")], {"dump": CATCHING_UP})
+    scene.outage(4 * HOUR)
+    scene.wait(5 * MINUTE)
     scene.fail()
-    scene.fail()
-    [began] = scene.wait(MINUTE)
-    assert began.data["Began"][0]["MakeUpCommand"] == "slimjobs schedule run --from 2023-11-15 --to 2023-11-15 dump"
+    assert summaries(scene.wait(MINUTE)) == [{"Began": [("RunFailed", "dump")]}]
+
+
+@pytest.mark.parametrize("has_other_item", [False, True])
+def test_healthy_overlap_under_forbid_sends_nothing(has_other_item):
+    scene = AlertScene([plan("0 1,2 * * *", concurrency=ConcurrencyPolicy.FORBID)], {"dump": CATCHING_UP})
+    if has_other_item:
+        scene.fail_once("dump", "other input")
+        scene.wait(MINUTE)
+    received = scene.wait(2 * HOUR + 10 * MINUTE)
+    for _ in range(2):
+        scene.succeed()
+        received += scene.wait(10 * MINUTE)
+    assert received + scene.wait(20 * HOUR) == []
+
+
+# The upgrade --------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("level", [10, 11])
+def test_keys_of_skipped_schedules_are_closed_once_and_the_fault_of_their_job_begins(level):
+    scene = after_outage(12, event_level=10)
+    keys = [f"ScheduleSkipped/dump/{schedule_id_text(scene.schedule(number))}" for number in range(10)]
+    rows = tuple(ReportedFault(key, "ScheduleSkipped", "dump", "it was skipped") for key in keys)
+    as_released = FaultsChanged(("ops",), rows, others=(("ScheduleSkipped", 2),), reminded_at=scene.state.at)
+    scene.world.machine._journal.record((as_released,), causes.NOTIFICATIONS, scene.state.at)
+    scene.tell()
+    scene.restart_at_level(level)
+    received = scene.wait(3 * HOUR)
+    assert [each["Key"] for each in entries(received, "Began")] == ["RunFailed/dump"]
+    assert sorted(each["Key"] for each in entries(received, "Ended")) == sorted(keys)
+    assert sum(each.data["EndedCount"] for each in received) == 12
+    for entry in entries(received, "Ended"):
+        assert entry["Outcome"] == "Closed"
+        assert entry["Text"].endswith("belongs to the fault RunFailed/dump")
+    scene.restart_at_level(11)
+    assert summaries(scene.wait(DAY)) == [{"Ongoing": [SKIPPED]}]
+
+
+@pytest.mark.parametrize(("level", "outcome"), [(10, "Closed"), (11, "Resolved")])
+def test_skip_from_event_level_10_is_resolved_only_where_the_state_knows_what_was_given_up(level, outcome):
+    scene = after_outage(1, event_level=10)
+    scene.wait(5 * MINUTE)
+    scene.restart_at_level(level)
+    make_up(scene, [0])
+    scene.succeed()
+    [entry] = entries(scene.wait(5 * MINUTE), "Ended")
+    assert entry["Outcome"] == outcome
+    assert (entry["Text"] == "it is unknown whether all its work was done") == (level == 10)
 
 
 @pytest.mark.slow
-def test_ten_thousand_skips_are_one_message():
-    scene = AlertScene(at_one(10_000), {"dump": WIDE})
-    scene.outage(2 * HOUR)
-    [received] = scene.wait(2 * HOUR)
-    assert counts([received]) == [(10_000, 0, 0)]
+def test_ten_thousand_skips_are_one_fault():
+    [received] = after_outage(10_000).wait(2 * HOUR)
+    assert counts([received]) == [(1, 0, 0)]
+    assert received.data["Began"][0]["Text"].startswith("10000 runs are missing since")
     assert received.data["Notices"][0]["Text"].endswith("10000 scheduled times were skipped: dump (10000)")
-    assert len(scene.state.faults.by_key) == 10

@@ -60,7 +60,7 @@ def test_nothing_is_sent_if_the_newer_run_succeeds(defer, jobs):
     scene = AlertScene(jobs=jobs)
     _, newer = defer(scene)
     assert scene.wait(10 * MINUTE) == []
-    assert scene.faults() == [FAILED]
+    assert scene.faults() == []
     scene.outage(5)
     assert scene.wait(10 * MINUTE) == []
     scene.succeed(newer)
@@ -89,7 +89,7 @@ def test_both_failures_are_counted_if_the_newer_run_fails_for_good(defer):
     assert entry["Id"] == last
     assert entry["Failures"] == 2
     assert began.message.text.count("slimjobs retry") == 1
-    assert f"slimjobs retry dump/{last}" in began.message.text
+    assert "slimjobs retry --missing dump" in began.message.text
 
 
 @either_order
@@ -105,7 +105,8 @@ def test_failure_is_sent_if_the_newer_run_is_stopped(defer, delay, has_role, del
     entry = only_entry(received)
     assert entry["Id"] == run_id_text(failed)
     assert entry["ExitCode"] == 1
-    assert f"slimjobs retry dump/{run_id_text(newer)}" in received[0].message.text
+    command = "slimjobs retry --missing dump" if has_role else f"slimjobs retry dump/{run_id_text(failed)}"
+    assert f"To run it again: {command}\n" in received[0].message.text
     assert not scene.state.deferred_failures
     scene.succeed(request(scene, "acme"))
     assert outcomes(scene.wait(MINUTE)) == ["Resolved"]
@@ -335,7 +336,9 @@ def test_each_key_waits_for_its_own_newer_run():
     assert entry["Id"] == run_id_text(failed[-1])
     assert entry["Failures"] == 1
     scene.succeed(request(scene, keys[0]))
-    assert outcomes(scene.wait(MINUTE)) == ["Closed"]
+    assert outcomes(scene.wait(MINUTE)) == []
+    scene.succeed(request(scene, keys[-1]))
+    assert outcomes(scene.wait(MINUTE)) == ["Resolved"]
 
 
 def test_message_has_the_values_of_the_failed_run():
@@ -516,13 +519,12 @@ def test_policy_replace_makes_a_failure_final_too():
     assert outcomes(scene.wait(MINUTE)) == ["Resolved"]
 
 
-def test_replaced_group_makes_the_failure_of_its_item_final():
+def test_group_that_is_always_replaced_is_late_and_its_item_has_no_fault():
     schedules = {"all": [plan("0 * * * *", concurrency=ConcurrencyPolicy.REPLACE)]}
     scene = AlertScene(schedules, {**JOBS, "all": replace(JOB, group_of=("dump",))})
-    scene.wait(HOUR)
-    scene.fail()
-    scene.succeed_once("dump", "another customer")
     received = scene.wait(HOUR)
-    assert (summaries(received), failures(received)) == ([{"Began": [FAILED]}], [1])
     scene.succeed()
-    assert outcomes(scene.wait(MINUTE)) == ["Resolved"]
+    for _ in range(6):
+        received += scene.wait(HOUR)
+        scene.fail()
+    assert summaries(received) == [{"Began": [("WorkLate", "all")]}]

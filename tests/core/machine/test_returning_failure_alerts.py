@@ -9,7 +9,7 @@ from tests.core.machine.support.work_scene import HOUR, JOB, MINUTE, plan
 
 BEGAN = [{"Began": [("RunFailed", "dump")]}]
 LOOK = 11
-STARTERS = [replace(JOB, on_success=("dump",)), replace(JOB, group_of=("dump",))]
+STARTER = replace(JOB, on_success=("dump",))
 
 
 def returned(*expressions, starter=None, job=JOB):
@@ -20,7 +20,7 @@ def returned(*expressions, starter=None, job=JOB):
     scene.fail_once()
     scene.succeed_once()
     assert len(scene.wait(HOUR)) == 2
-    if starter and starter.on_success:
+    if starter:
         scene.succeed(job="starter")
     for _ in expressions:
         scene.fail()
@@ -81,10 +81,9 @@ def test_triggered_run_keeps_its_hour_although_its_job_has_a_schedule():
     assert (scene.wait(HOUR), summaries(scene.wait(LOOK))) == ([], BEGAN)
 
 
-@pytest.mark.parametrize("starter", STARTERS, ids=["follow-up", "item"])
-def test_follow_up_or_item_goes_by_the_schedule_that_starts_it(starter):
-    assert "dump" in begun(returned("0 1 * * *", starter=starter).wait(LOOK))
-    hourly = returned("0 * * * *", starter=starter)
+def test_follow_up_goes_by_the_schedule_that_starts_it():
+    assert "dump" in begun(returned("0 1 * * *", starter=STARTER).wait(LOOK))
+    hourly = returned("0 * * * *", starter=STARTER)
     assert "dump" not in begun(hourly.wait(2 * HOUR))
     assert "dump" in begun(hourly.wait(LOOK))
 
@@ -92,7 +91,7 @@ def test_follow_up_or_item_goes_by_the_schedule_that_starts_it(starter):
 @pytest.mark.parametrize("slots", [1, 12])
 def test_follow_up_waits_for_other_customers_runs_of_the_same_night(slots):
     plans = [plan("0 1 * * *", str(number)) for number in range(12)]
-    scene = AlertScene({"starter": plans}, {"starter": replace(STARTERS[0], number_parallel_job=slots), "dump": JOB})
+    scene = AlertScene({"starter": plans}, {"starter": replace(STARTER, number_parallel_job=slots), "dump": JOB})
     received = scene.wait(HOUR)
     for end in [scene.fail, scene.succeed] * 6:
         scene.succeed(job="starter")
@@ -101,23 +100,24 @@ def test_follow_up_waits_for_other_customers_runs_of_the_same_night(slots):
     assert begun(received) == ["dump"]
 
 
-def test_item_does_not_wait_for_the_rest_of_its_group():
+def test_group_is_sent_at_its_end_and_its_item_is_not():
     jobs = {"all": replace(JOB, group_of=("dump", "slow")), "dump": JOB, "slow": JOB}
     scene = AlertScene({"all": [plan("0 1 * * *")]}, jobs)
-    scene.fail_once()
-    scene.succeed_once()
     scene.wait(HOUR)
     scene.fail()
-    assert summaries(scene.wait(LOOK)) == BEGAN
+    assert scene.wait(5 * MINUTE) == []
+    scene.succeed(job="slow")
+    assert begun(scene.wait(LOOK)) == ["all"]
 
 
-@pytest.mark.parametrize("job", ["dump", "starter"])
-def test_flaky_schedule_of_an_external_caller_does_not_go_by_a_nightly_one(job):
-    scene, received = AlertScene({job: [plan("0 20 * * *")]}, {"starter": STARTERS[0], "dump": JOB}), []
+@pytest.mark.parametrize(("job", "expected"), [("dump", []), ("starter", ["dump"])])
+def test_flaky_schedule_of_an_external_caller_does_not_go_by_a_nightly_one(job, expected):
+    """Such a schedule has no items, but its follow-ups have."""
+    scene, received = AlertScene({job: [plan("0 20 * * *")]}, {"starter": STARTER, "dump": JOB}), []
     scene.send(commands.AddSchedule(scene.new_id(), job, plan("*/5 * * * *"), False))
     for end in [scene.fail, scene.succeed] * 6:
         received += scene.wait(5 * MINUTE)
         if job == "starter":
             scene.succeed(job=job)
         end()
-    assert begun(received) == ["dump"]
+    assert begun(received) == expected

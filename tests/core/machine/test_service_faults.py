@@ -182,8 +182,10 @@ def test_dropped_follow_up_is_a_fault_of_its_job():
     world.request(trigger(1, overrides=BLOCKED))
     world.request(trigger(2, job="first"))
     world.settle()
-    assert listed(world, role_for("fib")) == [OF_FIB, OF_FIB]
-    assert "follow-up" in entries(world, role_for("fib"))[1].text
+    assert listed(world, role_for("fib")) == [OF_FIB]
+    found = world.request(ShowAttention((), (), **role_for("fib").as_fields())).entries
+    [missing] = (each for each in found if each.kind == "RunFailed")
+    assert "a follow-up run could not be enqueued" in missing.text
     assert listed(world, role_for("first")) == []
 
 

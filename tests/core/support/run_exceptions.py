@@ -86,7 +86,7 @@ NEW_ITEM = _AS_OTHER_JOB | {
 # The fields of each form that no run of `run_story` sets.
 
 _ADDED_BY_ROUTE = "the route adds it to the response, and no form of the run has it"
-_ONLY_FOR_ALERTS = "only alerts read it, and `test_failed_make_up_alerts` follows it through tries and snapshots"
+_ONLY_FOR_ALERTS = "only the folds for alerts below event level 11 read it"
 NEVER_SET = {
     "QueuedRun": {"is_requested": _ONLY_FOR_ALERTS},
     "Run": {

@@ -72,6 +72,11 @@ class AlertScene(Scene):
         super().outage(seconds)
         self.tell(self._loaded)
 
+    def restart_at_level(self, level):
+        self.world.settings = msgspec.structs.replace(self.world.settings, event_level=level)
+        self.outage(5)
+        assert self.state.level == level
+
     @property
     def second(self):
         return (self.world.now.wall_ms - MIDNIGHT_MS) / 1000
@@ -84,6 +89,9 @@ class AlertScene(Scene):
             self._pass(max((min(world.wake_at or end, end) - world.now.monotonic_ns) // 10**6, 1))
         received, self._received = self._received, []
         return received
+
+    def wait_for_timer(self):
+        self._pass(max((self.world.wake_at - self.world.now.monotonic_ns) // 10**6, 1))
 
     def fail_once(self, job="dump", *args):
         self.trigger(*args, job=job)

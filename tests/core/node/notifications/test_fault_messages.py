@@ -27,7 +27,8 @@ def notification(*began, output_lines=0):
 
 def test_failure_has_its_cause_remedy_links_and_output():
     links = NotificationLinks("https://jobs.test/", LogsUrl.parse("https://logs.test/?q={run}"))
-    message = render(notification(FAILURE, output_lines=2), links, {RUN.run: b"one\n\x1b[31mtwo\x1b[0m\n<!channel>\n"})
+    failure = replace(FAILURE, dismiss_command=f"slimjobs dismiss dump/{ID}")
+    message = render(notification(failure, output_lines=2), links, {RUN.run: b"one\n\x1b[31mtwo\x1b[0m\n<!channel>\n"})
     assert message.text.splitlines() == [
         "Fault: dump: last run failed",
         "Cause: exit code 3",

@@ -180,13 +180,14 @@ def _command(comparison: Comparison, job: str, work: NamedWork) -> str:
     if work.run is not None and is_in_history:
         return retry_command(job, work.run)
     schedule = None if work.schedule is None else state.schedules.by_id.get(work.schedule)
+    by_hand = f"see what has run, and trigger the rest: {history_command(job)}"
     if schedule is None or instant is None:
-        return f"see what has run, and trigger the rest: {history_command(job)}"
+        return by_hand
     earlier = next((each.run for each in schedule.rows() if each.first == instant and each.run), None)
-    if earlier is None:
+    if earlier is None and instant != schedule.last_fired:
         first = "undo that change, then: " if work.reason is GivenUp.OUT_OF_BOUNDS else ""
         return first + make_up(schedule, instant)
     # A time that has had a run can be made up only while it is missing.
-    if is_in_history and window_ms(state, schedule):
-        return retry_command(job, earlier)
-    return f"slimjobs schedule run {job}/{schedule_id_text(schedule.schedule)}"
+    if not window_ms(state, schedule):
+        return f"slimjobs schedule run {job}/{schedule_id_text(schedule.schedule)}"
+    return retry_command(job, earlier) if earlier and is_in_history else by_hand

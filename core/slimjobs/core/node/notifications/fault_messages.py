@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.node.notifications.bodies import FaultData, FaultsData
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.parameter_text import alias_line, parameters_line
+from slimjobs.core.node.notifications.parameter_text import aliases_line, parameters_line
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.core.timeouts import timeout_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued, FaultOutcome
@@ -152,8 +152,8 @@ class FaultMessage:
             yield f"{fault.outcome or label}: {fault.job or 'the service'} (was: {_local_text(fault)}){nodes}"
         else:
             yield f"{fault.outcome or label}: {f'{fault.job}: ' if fault.job else ''}{_local_text(fault)}{nodes}"
-        yield from (
-            alias_line(self._aliases.get(each, "")) for each in (fault.schedule, *fault.further_schedules) if each
+        yield aliases_line(
+            [self._aliases[each] for each in (fault.schedule, *fault.further_schedules) if each in self._aliases]
         )
         if run is not None:
             yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"

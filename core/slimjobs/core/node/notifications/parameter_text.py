@@ -22,6 +22,13 @@ def alias_line(alias: str, label: str = "Schedule") -> str:
     return f"{label}: {_quoted(alias)}" if alias else ""
 
 
+def aliases_line(aliases: list[str]) -> str:
+    """The same for the schedules of a fault, the latest first."""
+    if len(aliases) > 1:
+        return f"Schedules, the latest first: {', '.join(map(_quoted, aliases))}"
+    return alias_line("".join(aliases))
+
+
 def _quoted(value: str) -> str:
     """The value as a JSON string, in which invisible characters and markup are escaped too."""
     text = "".join(json.dumps(each, ensure_ascii=not each.isprintable())[1:-1] for each in value)

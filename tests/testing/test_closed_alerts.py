@@ -53,6 +53,6 @@ def test_advised_command_repeats_a_failure_whose_replacement_was_cancelled():
         client.cancel(client.trigger("render", concurrency_key="page"))
         simulation.advance(600)
         assert "To run it again: slimjobs retry --missing render" in simulation.notifications[-1].body["text"]
-        client.retry_missing("render")
+        client.retry_missing(job="render")
         simulation.advance(600)
         assert simulation.notifications[-1].body["text"].startswith("Resolved: render")

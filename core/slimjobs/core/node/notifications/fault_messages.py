@@ -152,9 +152,8 @@ class FaultMessage:
             yield f"{fault.outcome or label}: {fault.job or 'the service'} (was: {_local_text(fault)}){nodes}"
         else:
             yield f"{fault.outcome or label}: {f'{fault.job}: ' if fault.job else ''}{_local_text(fault)}{nodes}"
-        yield aliases_line(
-            [self._aliases[each] for each in (fault.schedule, *fault.further_schedules) if each in self._aliases]
-        )
+        schedules = filter(None, (fault.schedule, *fault.further_schedules))
+        yield aliases_line([self._aliases[each] for each in schedules if each in self._aliases])
         if run is not None:
             yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"
             yield parameters_line(self._parameters_of(run.run))

@@ -131,10 +131,21 @@ def test_search_does_not_copy_the_matches(text):
     assert peak < 50_000
 
 
-def test_search_among_many_missing_times_takes_short_steps():
-    state = with_schedules(2000, lambda _: "dump", {"dump": JOB})
+def with_missing_times(count):
+    state = with_schedules(count, lambda _: "dump", {"dump": JOB})
     for schedule in state.schedules.by_id:
         state.owed.put_unmet(schedule, Unmet(MIDNIGHT_MS, Cause.NO_LEADER))
+    return state
+
+
+def test_missing_work_of_schedules_after_the_page_is_not_read():
+    healthy = with_schedules(2000, lambda _: "dump", {"dump": JOB})
+    owing = with_missing_times(2000)
+    assert lines_of(lambda: search(owing, limit=10)) < 1.2 * lines_of(lambda: search(healthy, limit=10))
+
+
+def test_search_among_many_missing_times_takes_short_steps():
+    state = with_missing_times(2000)
     query = SearchSchedules(job=None, text="", owing=True, offset=0, limit=50, **ADMINISTRATOR.as_fields())
     reading = page_of_schedules(state, query, state.at, StepBudget())
     lengths = []

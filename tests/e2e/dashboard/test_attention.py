@@ -45,9 +45,9 @@ def test_lines_are_those_of_status_and_failures_hide_no_pause(page, served):
     attention = card(page, "Needs attention")
     for text in ("paused is paused", "limited is limited to 1", "The pool 'all' is paused"):
         expect(attention.get_by_text(text)).to_be_visible()
-    attention.get_by_text("3 more").click()
+    attention.get_by_text("2 more").click()
     jobs = attention.locator("li p > a:first-child").all_inner_texts()
-    assert sorted(jobs) == sorted(status["Jobs"]) == sorted(JOBS.keys() - {"fixed"})
+    assert sorted(jobs) == sorted(status["Jobs"]) == sorted(JOBS.keys() - {"fixed", "again"})
     expect(attention.locator("li:has(a)")).to_have_count(len(jobs) + len(status["Problems"]))
 
 
@@ -63,19 +63,14 @@ def test_retried_run_leads_to_its_retry(page, served):
     expect(page.get_by_role("heading", level=1)).to_contain_text(retry)
 
 
-def test_next_try_is_named_until_it_is_cancelled(page, served):
-    next_try, failed = (run["Id"] for run in runs_of(served, "again"))
+def test_failure_with_a_next_try_is_not_red_and_leads_to_that_try(page, served):
+    _, failed = (run["Id"] for run in runs_of(served, "again"))
     visit(page, served.url)
-    line = card(page, "Needs attention").locator("li", has_text="again")
-    expect(line).to_contain_text(re.compile(r"Its next try is due in \d+ (min|h)"))
-    page.get_by_text("3 more").click()  # final failures come first
-    line.get_by_role("link", name="Open failure").click()
+    state = card(page, "Jobs").locator("tr[data-key=again] .last-cell")
+    expect(state.locator(".status.neutral")).to_have_text("Failed")
+    state.get_by_role("link").click()
     page.get_by_role("link", name="Open next try").click()
     expect(fact(page, "Retry of")).to_have_text(failed)
-    served.client.cancel(next_try)
-    visit(page, served.url)
-    expect(card(page, "Needs attention").get_by_text("2 more")).to_be_visible()
-    expect(line).to_have_count(0)
 
 
 def test_notice_of_a_pause_comes_last_and_offers_resume(page, served):

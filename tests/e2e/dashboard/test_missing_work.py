@@ -222,6 +222,23 @@ def test_items_of_a_paused_schedule_are_listed_and_only_its_own_page_runs_them_a
         expect(page.locator(".toast")).to_contain_text("Triggered 2 runs.")
 
 
+def test_dropped_follow_up_is_named_as_such_and_can_be_run(page):
+    jobs = {"dump": {"Command": ["dump"], "OnSuccess": ["upload"]}, "upload": {"Command": ["up"], "MaxQueuedJobs": 1}}
+    with Simulation({"Configurations": jobs}) as simulation, closing(page):
+        simulation.client.pause_queue("upload")
+        simulation.client.trigger("upload")
+        simulation.client.trigger("dump")
+        simulation.advance(60)
+        simulation.client.resume_queue("upload")
+        simulation.advance(60)
+        visit_at_its_time(page, simulation)
+        expect(card(page, "Needs attention")).to_contain_text("upload: a follow-up run could not be enqueued")
+        page.get_by_role("link", name="Open list of upload").click()
+        items(page).get_by_role("button", name="Run again").click()
+        confirm(page, "Run again")
+        expect(column(page, "State")).to_have_text(["Under way"])
+
+
 def test_work_that_may_have_run_before_a_restore_needs_a_confirmation(page, tmp_path):
     configuration = {"Configurations": {"report": REPORT}, "Schedules": {"report": [{"Schedule": "0 2 * * *"}]}}
     with made_up_past(tmp_path, configuration, START_MS - DAY) as past:

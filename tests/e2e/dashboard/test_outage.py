@@ -96,7 +96,7 @@ def test_dismissal_of_a_schedule_counts_its_waiting_times_and_spares_the_others(
         expect(lines(page).filter(has=page.locator("a.job"))).to_have_count(1)
         expect(state_of(page, "report")).to_contain_text("10 items are being run again")
         visit_at_its_time(page, simulation, "#/report")
-        card(page, "Missing work").get_by_role("link", name="Schedule").first.click()
+        row(card(page, "Missing work"), "acme").first.get_by_role("link", name="Schedule").click()
         expect(card(page, "Missing work").locator("header")).to_contain_text("5 items, 5 under way")
         press(page, "Dismiss all")
         assert_accessible(page)

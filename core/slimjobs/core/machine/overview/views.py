@@ -57,7 +57,7 @@ class RunOfJob(NamedTuple):
 class MissingWork(msgspec.Struct, frozen=True, rename="pascal"):
     """A job's scheduled times that were skipped or have failed, and that no success or dismissal has settled.
 
-    `ScheduledTimestamp` is the latest failed or skipped one. It belongs to `Schedule`, and may be `Skipped`.
+    `ScheduledTimestamp` is the latest of them. It belongs to `Schedule`, and may be `Skipped`.
     `Schedules` is how many schedules have such times. Paused ones are left out.
     `Times` is their number. Without `CatchUpSeconds`, it is known only if it is one.
     `InProgress`: each schedule's latest one has an unfinished run. With `CatchUpSeconds`, all have or await one.

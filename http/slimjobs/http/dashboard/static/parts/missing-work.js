@@ -5,7 +5,7 @@ import { askToRunAgain, runAllAgain } from "../dialogs/run-again.js";
 import { getNewJson } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
 import { count, number, shortTime } from "../lib/format.js";
-import { may, refresh } from "../lib/service.js";
+import { may, redraw, service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runUrl } from "../lib/urls.js";
 import { inputOf } from "./parameters.js";
@@ -39,6 +39,7 @@ import { button, buttons, card, joined, link, note, scheduleLink, status, table,
  *
  * @typedef {Counts & {Items: Item[], Next: string | null}} List
  * @typedef {string | undefined} Cursor
+ * @typedef {List & {cursors: Cursor[]}} Shown
  * @typedef {{Id: string, Alias?: string}} Schedule
  */
 
@@ -143,19 +144,22 @@ export function missingWork(job, scheduleName) {
   /** @type {Cursor[]} That of each page up to the one that is wanted, since the node's cursors only lead on. */
   let cursors = [undefined];
 
-  /** @returns {Promise<(List & {cursors: Cursor[]}) | null>} */
+  /** @returns {Promise<Shown | null>} */
   async function load() {
     if (!may("read")) return null;
     const asked = cursors;
     const after = asked.at(-1);
     /** @param {object} paging */
     const read = (paging) => getNewJson("missing", { job, schedule: scheduleName, ...paging });
-    // Only the first page has the counts.
-    const [page, first = page] = await Promise.all([read({ limit: PAGE_SIZE, after }), after && read({ limit: 1 })]);
+    // Only the first page has the counts. They are the slow part, so turning a page keeps them until the next read.
+    const known = source.value?.cursors === asked ? undefined : source.value;
+    const counts = after && (known ?? read({ limit: 1 }));
+    const [page, first = page] = await Promise.all([read({ limit: PAGE_SIZE, after }), counts]);
     if (page.Items.length || !after) return { ...first, Items: page.Items, Next: page.Next, cursors: asked };
     cursors = [undefined]; // the work of this page is done
     return load();
   }
+  /** @type {Source<Shown | null>} */
   const source = new Source(load);
 
   /** @param {Schedule} [schedule] */
@@ -165,9 +169,10 @@ export function missingWork(job, scheduleName) {
     if (!list.Total && !list.Paused) return null;
     const current = list.cursors.length;
     /** @param {number} page */
-    const open = (page) => {
+    const open = async (page) => {
       cursors = [...list.cursors, list.Next ?? undefined].slice(0, page);
-      refresh();
+      source.invalidate();
+      if (await source.update(service.index)) redraw();
     };
     const total = list.Total + list.Paused - list.Counted;
     const page = { items: list.Items, parameter: "", current, size: PAGE_SIZE, total };

@@ -1,6 +1,6 @@
 """A node on a Tuesday morning, after ten jobs have run for eight days. The overview must tell what happened last night:
 
-- `db-dump` and `send-invoices` have failed, which are two faults.
+- `db-dump` and `send-invoices` have failed.
 - `transcode` has failed for three videos, and has since succeeded for others.
 - `sales-report` took two hours instead of twenty minutes.
 - `exchange-rates` skipped one time, and `sync-inventory` failed once among its frequent runs.

@@ -23,7 +23,7 @@ def test_failure_outlasts_a_success_until_it_is_dismissed_and_counts_from_its_en
         failed = client.trigger("invoice", args=["birch"])
         client.trigger("invoice", args=["acme"])
         simulation.advance(33 * HOUR)
-        assert client.attention() == []
+        assert [each.subject for each in client.attention()] == [failed.id]
         assert unresolved(simulation) == [failed.id]
         assert unresolved(simulation, hours=22) == []
         client.request("POST", "/queues/invoice/dismiss", {"Reason": "sent by post"})
@@ -84,7 +84,7 @@ def test_export_has_the_filter_and_bulk_actions_refuse_it():
         client = simulation.client
         simulation.job("work", exit_codes=[1, 0])
         failed = client.trigger("work")
-        succeeded = client.trigger("work")
+        succeeded = client.trigger("work", args=["other"])
         simulation.advance(60)
         exported = b"".join(client.stream("/runs?unresolved=all&format=csv")).decode()
         assert failed.id in exported
@@ -104,10 +104,10 @@ def test_newer_trigger_of_a_replacing_key_resolves_a_failure_whose_retry_would_u
 
         simulation.job("index", exit_codes=[1, 1, 1, 0])
         simulation.job("plain", exit_codes=[1, 0])
-        old = run("index", "v1", "page")
+        run("index", "v1", "page")
         of_other_key = run("index", "v1", "another page")
         newer = run("index", "v2", "page")
-        assert unresolved(simulation) == [newer, of_other_key, old]
+        assert unresolved(simulation) == [newer, of_other_key]
         run("index", "v3", "page")
         assert unresolved(simulation) == [of_other_key]
         latest = simulation.client.request("GET", "/runs?unresolved=latest").body

@@ -331,7 +331,7 @@ def test_owed_time_is_made_up_although_the_history_has_dropped_it(start, has_fai
     app.fail()
     app.advance(8 * DAY)
     assert app.states(code=1) == [("owed", 1, "Missed"), ("served", 1, "Unknown")]
-    assert app.printed.err.endswith("slimjobs dismiss report\n")
+    assert app.printed.err.endswith("slimjobs dismiss report/ID\n")
     assert [each for each in app.served() if each[1] == 1] == [("owed", 1), ("served", 1)]
 
 

@@ -299,7 +299,7 @@ def test_day_that_may_have_run_before_a_restore_runs_only_on_request_and_its_suc
     with node(tmp_path / "new", jobs, SlimData__Name="a") as restored:
         command = in_process(restored.url, monkeypatch, capfd)
         status = command("status", code=1).out
-        assert "1 may have run before a restore" in status
+        assert "its work may have run before a restore" in status
         assert "slimjobs retry" not in status
         assert "--from" not in status
         assert "it may have finished before the restore; if not: slimjobs retry" in command(f"show {run}").out

@@ -64,7 +64,7 @@ def test_old_time_is_left_out_until_the_new_one_fails_and_then_only_that_is_made
     app.subscribe("acme", "0 6 * * FRI")
     assert make_up(app, name, 1, 1) == []
     assert "left out 1 time that a move has replaced" in app.printed.err
-    assert app.printed.err.endswith("slimjobs dismiss report\n")
+    assert app.printed.err.endswith("slimjobs dismiss report/ID\n")
     app.fail("acme")
     app.advance(3 * DAY)
     app.fail()
@@ -140,7 +140,9 @@ def test_last_day_stays_owed_after_two_moves(start):
         app.subscribe("acme", expression, NotAfter="2030-01-02")
     printed = app.command("status", code=1).out
     assert "its run for 2030-01-02 18:00:00 UTC was skipped" in printed
-    assert "2 times since 2030-01-01 have no run; slimjobs schedule run --from 2030-01-01 --to 2030-01-02" in printed
+    assert "missing since 2030-01-01 18:00:00 UTC; slimjobs retry --missing report" in printed
+    app.command("retry --missing report --yes")
+    assert app.served() == [("acme", 2)]
 
 
 @both_forms

@@ -46,6 +46,8 @@ if TYPE_CHECKING:
 def decide_retry(command: RetryMissing, ctx: DecisionContext) -> Decision | errors.Refusal:
     """Decide the items in order, until one has changed or finds no room."""
     state = ctx.state
+    if not command.rights.has_role:
+        return errors.Forbidden("Only internal callers may retry missing work.")
     if (forbidden := access.forbid_job(state, command.rights, Right.OPERATE, command.job)) is not None:
         return forbidden
     tight = ctx.leader.tight_limits()

@@ -21,7 +21,7 @@ JOB_KEYS_BY_TOPIC: Final = {
         ),
         "Parameters": "The checked inputs that a trigger may give, by the name of their variable.",
         "Hook": "Lets the webhook of another service start the job, with `POST /hooks/JOB`.",
-        "WorkingDirectory": "An absolute path in which the job starts. By default, that of the service or the image.",
+        "WorkingDirectory": "The working directory, as an absolute path. By default that of the service or the image.",
         "GroupOf": "Instead of a command: up to 100 jobs to run as a group.",
     },
     "When it starts": {

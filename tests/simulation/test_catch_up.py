@@ -12,7 +12,7 @@ from tests.simulation.incidents import Incidents
 from tests.simulation.scenario import Scenario
 from tests.simulation.simulation import play
 
-SEEDS = (1360001, 1360002, 1360007, 1360010, 1360018, 1360066, 1900060)
+SEEDS = (1360001, 1360002, 1360007, 1360010, 1360018, 1360066, 1900060, 1360005)
 """The first has three nodes, the next two short lists, the fifth an operator, and the sixth a long gap."""
 
 CASES = {

@@ -159,15 +159,18 @@ class MissingWork:
 
     # Messages -------------------------------------------------------------------------------------------------------
 
-    def first_failures(self, quiet):
-        """The failures that added an item after at least `quiet` seconds in which no item was added by one."""
-        added = [loss for loss in self.losses if loss.cause != "Skipped" and self._adds_item(loss)]
-        failures = [loss.at for loss in self.losses if loss.cause != "Skipped"]
-        for loss in added:
-            is_sure = loss.is_sure and not any(loss.at - quiet < at < loss.at for at in failures)
-            if not any(each.is_sure and loss.at - quiet + 2 * SLACK < each.at < loss.at for each in added):
-                yield loss._replace(is_sure=is_sure)
+    def first_failures(self):
+        """The first new failures after a quiet day. One is not new if its work had failed already.
 
-    def _adds_item(self, loss):
+        It may count as new after a skip of its work, or if only work that had failed already has failed that day.
+        """
+        failures = [loss for loss in self.losses if loss.cause != "Skipped"]
+        new = [loss for loss in failures if self._earlier_causes(loss) <= {"Skipped"}]
+        for loss in new:
+            if not any(each.is_sure and SLACK < each.at - (loss.at - DAY) < DAY for each in new):
+                is_quiet = not any(-SLACK < each.at - (loss.at - DAY) < DAY for each in failures)
+                yield loss._replace(is_sure=loss.is_sure and is_quiet and not self._earlier_causes(loss))
+
+    def _earlier_causes(self, loss):
         same = (each for each in self.losses if self.work_of(each.piece) == self.work_of(loss.piece))
-        return not any(each.at < loss.at < each.ended_at and each.cause == "Failed" for each in same)
+        return {each.cause for each in same if each.at < loss.at < each.ended_at}

@@ -18,6 +18,9 @@ from tests.simulation.months.verdicts import MISSING_KINDS, SLACK, Fault
 DELAY = 18 * MINUTE
 """A simulation looks at least every 15 minutes. A fault must then last a minute, and wait a minute for its message."""
 
+EARLY_GAP = 30 * MINUTE
+"""A daily message that comes early keeps this distance from the one before."""
+
 LOOK_AGAIN = 10 * MINUTE
 PAUSES = ("QueuePaused", "PoolPaused")
 LISTS = ("Began", "Ended", "Ongoing", "Notices")
@@ -137,8 +140,8 @@ class Recipient:
         job, facts = self._job_of(entry), self.world.facts
         if job is None or entry["Kind"] not in MISSING_KINDS:
             return False
-        first = Judge(facts, job, runs, at).missing.first_failures(DAY)
-        return any(at <= facts.after_outages(loss.at, DELAY) for loss in first)
+        first = Judge(facts, job, runs, at).missing.first_failures()
+        return any(at <= facts.after_outages(loss.at, EARLY_GAP + DELAY) for loss in first)
 
     def _last_end(self, job, key=None):
         """The last time at which a message has ended, or may have ended, this fault or any fault of the job."""
@@ -284,8 +287,9 @@ class Recipient:
             self.counts["counted failures"] += 1
             if sum(each["Failures"] for at, _, each in entries if at <= due) < number:
                 yield "a failure is not counted", f"failure {number}, {loss}, was due at {text(due)}"
-        for loss in judge.missing.first_failures(DAY + SLACK):
-            due = facts.after_outages(loss.at, DELAY)
+        for loss in judge.missing.first_failures():
+            follows_daily = any(name == "Ongoing" and 0 < loss.at - at < EARLY_GAP for at, name, _ in entries)
+            due = facts.after_outages(loss.at, DELAY + EARLY_GAP * follows_daily)
             ends = [*cut_at, *(at for at, name, _ in entries if name == "Ended")]
             may_be_held_back = any(loss.at - DAY - DELAY < at < loss.at for at in ends)
             if loss.is_sure and not may_be_held_back and not any(loss.at <= at <= due for at in cut_at):

@@ -99,7 +99,7 @@ class Callers(RuleBasedStateMachine):
     @invariant()
     def attempts_obey_the_rules(self):
         self.judge.check()
-        self.attention.check(self.programs, self.judge.attempts, self.judge.barred(), self.judge.withdrawn)
+        self.attention.check(self.programs, self.judge)
 
     @property
     def programs(self):
@@ -141,17 +141,16 @@ class Callers(RuleBasedStateMachine):
 
     @rule()
     def make_all_well(self):
-        """Let the old work end, miss a dump, and then run each job by hand with success."""
+        """Let the old work end, miss a dump, and then repeat all missing work with success."""
         admin = self.clients["admin"]
         self.set_exit_codes([0])
         self.stop_everything("admin", "cancel_runs")
         self.advance(60)
         self.outage(3600 + (100 - self.simulation.now.timestamp()) % 600)  # a lost pause is listed for an hour
         self.attempts_obey_the_rules()
-        self.trigger_group("admin", 1)
-        for job in ("index", "dump", self.export):
-            admin.trigger(job)
-        self.advance(60)
+        for job in (*self.programs, "batch", "after"):
+            assert not admin.retry_missing(job=job).refused
+        self.advance(450)
         assert self.attention.faults() == []
 
     # Triggers -------------------------------------------------------------------------------------------------------
@@ -205,6 +204,13 @@ class Callers(RuleBasedStateMachine):
             retried = {run.retry_of for run in self.judge.runs.values() if run.id not in known and not run.group}
             assert retried - {None} <= allowed, "a cancelled run, or one outside the filter or the role, is retried"
             assert not undone & allowed & {run.id for run in self.judge.undone()}, "failed work is not retried"
+
+    @rule(caller=operators, job=st.sampled_from(OPERATED), lost=st.integers(0, 1))
+    def retry_missing(self, caller, job, lost):
+        client = self.clients[caller]
+        self.simulation.lose_responses(lost)
+        assert not client.retry_missing(job=job).refused
+        assert {item.state for item in client.missing(job=job)} <= {"UnderWay"}
 
     # Stopping -------------------------------------------------------------------------------------------------------
 

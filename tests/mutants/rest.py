@@ -103,10 +103,10 @@ MUTANTS: Final[Sequence[Mutant]] = (
         CALLERS,
     ),
     Mutant(
-        "rest-attention-ignores-a-run-by-hand",
-        "projections/runs/folds.py",
-        "    state.schedules.record_trigger(event, version.definition, state.level)\n",
-        "",
-        CALLERS,
+        "run-by-hand-leaves-its-item-missing",
+        "projections/work/run_folds.py",
+        "owed.by_hand = event.run",
+        "pass",
+        ("core/machine/test_attention.py::test_run_by_hand_is_compared_by_the_arguments_that_it_gets",),
     ),
 )

@@ -3,6 +3,7 @@
 import re
 import secrets
 import sys
+from datetime import UTC, datetime
 
 import pytest
 
@@ -155,3 +156,9 @@ def test_times_in_sentences_become_local(time):
 def test_text_that_only_resembles_a_time_stays():
     text = "since 2026-13-45T06:30:00+00:00"
     assert tables.with_local_times(text) == text
+
+
+def test_sentence_with_another_day_dates_today_too():
+    now = datetime.now(UTC).replace(microsecond=0)
+    text = tables.with_local_times(f"from 2020-03-01T06:30:00+00:00 to {now.isoformat()}")
+    assert text.endswith(f" to {tables.local_time(1000 * int(now.timestamp()), dated=True)}")

@@ -12,6 +12,7 @@ import re
 import shutil
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import chain, zip_longest
 from typing import Final
@@ -51,15 +52,14 @@ def local_time(at_ms: int, *, dated: bool = False) -> str:
 
 
 def with_local_times(sentence: str) -> str:
-    """A sentence of the service, with its times in the form of `local_time`."""
-
-    def convert(found: re.Match[str]) -> str:
-        try:
-            return local_time(int(datetime.fromisoformat(found[0]).timestamp() * 1000))
-        except ValueError:  # the sentence may quote a caller
-            return found[0]
-
-    return _ISO_TIME.sub(convert, sentence)
+    """A sentence of the service, with its times in the form of `local_time`. If one has a date, all have."""
+    times: dict[str, int] = {}
+    for text in _ISO_TIME.findall(sentence):
+        with suppress(ValueError):  # the sentence may quote a caller
+            times[text] = int(datetime.fromisoformat(text).timestamp() * 1000)
+    dated = any(local_time(at) == local_time(at, dated=True) for at in times.values())
+    local = {text: local_time(at, dated=dated) for text, at in times.items()}
+    return _ISO_TIME.sub(lambda found: local.get(found[0], found[0]), sentence)
 
 
 def duration_text(milliseconds: int) -> str:

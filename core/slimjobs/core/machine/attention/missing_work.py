@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from heapq import heapify, heappop
 from typing import Final
 
 from slimjobs.core.decide import access
-from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, remaining_schedules, still_in
+from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, remaining_schedules
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right, Rights
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
@@ -77,9 +78,11 @@ class MissingWork:
             of_runs = scope._replace(since=max(scope.since, self._kept_since))
             yield from self._spending(missing.items_of_runs(state, job, of_runs, after))
         ids = state.schedules.by_job.get(job, ()) if schedule is None else (schedule.schedule,)
-        owing = sorted(each for each in ids if each >= after[0] and each in state.owed.by_id)
+        first = after[0]
+        owing = [each for each in ids if each >= first]
+        heapify(owing)  # a page takes only the first few of 10,000, so they are not sorted
         yield from self._budget.spend(len(ids) // _ENTRIES_PER_VISIT)
-        for each in still_in(state.schedules.by_id, owing):
+        for each in filter(None, (state.schedules.by_id.get(heappop(owing)) for _ in range(len(owing)))):
             found = missing.items_of_schedule(state, each, after[1] + 1 if each.schedule == after[0] else 0)
             yield from self._spending(item for item in found if _is_in_scope(item, scope))
             yield from self._budget.spend()

@@ -99,14 +99,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         _FAULTS,
         "start >= started and ",
         "",
-        (f"{_TESTS}::test_success_that_began_before_the_failure_does_not_end_its_fault",),
+        (f"{_TESTS}::test_success_that_began_before_the_failure_does_not_end_its_fault[10]",),
     ),
     Mutant(
         "success-after-dismissal-ends-fault",
         _FAULTS,
         " if end < dismissal.seq]",
         "]",
-        (f"{_TESTS}::test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault",),
+        (f"{_TESTS}::test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault[10]",),
     ),
     Mutant(
         "success-with-other-input-ends-owed-time",
@@ -125,8 +125,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "gap-vouches-for-dismissal",
         _AFTER,
-        "None if losses.lie_between(row, dismissal.seq) else True",
-        "True",
+        "= None if losses.lie_between(row, dismissal.seq) else True",
+        "= True",
         (f"{_TESTS}::test_success_in_a_gap_may_have_ended_the_fault",),
     ),
     Mutant(
@@ -149,6 +149,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "row.ended_at < LISTED_FOR_MS",
         "row.ended_at <= LISTED_FOR_MS",
         (f"{_DEALT_WITH}::test_dismissal_of_the_job_counts_for_an_unresolved_failure_of_the_last_day[86400-False]",),
+    ),
+    Mutant(
+        "ticket-covers-work-that-was-done",
+        _AFTER,
+        "dismissal.seq < period.until",
+        "dismissal.seq",
+        (f"{_DEALT_WITH}::test_dismissal_of_the_job_counts_for_a_listed_failure_of_any_age",),
     ),
     Mutant(
         "make-up-takes-success-for-failure",

@@ -113,7 +113,7 @@ def test_each_source_has_what_followed(story, kind, monkeypatch):
     assert {row["Id"]: followed(row) for row in rows} == story.expected
     assert rows == ask(f"history --status Failed --url {story.sources['url']}")[0]
     name = "archive" if kind == "archive" else "data directory"
-    assert (f"{DOUBT} for 4 of these runs: the {name} ends at" in warnings) == (kind != "url")
+    assert (f"{DOUBT} for 2 of these runs: the {name} ends at" in warnings) == (kind != "url")
     assert {run: followed(ask(f"show {run} {source}")[0]) for run in story.expected} == story.expected
     [early], warnings = ask(f"history --failed --until {story.first.raw['FinishTimestamp'] + 1} {source}")
     assert (followed(early), DOUBT in warnings) == (story.expected[story.first.id], False)
@@ -254,7 +254,7 @@ def test_archive_has_single_dismissals(tmp_path):
         client = served.ready().client
         client.set_schedule("pay", "acme", "@yearly")
         scheduled = client.wait(client.run_schedule("pay", "acme"))
-        dismissed, other = (client.wait(client.trigger("pay")) for _ in range(2))
+        dismissed, other = (client.wait(client.trigger("pay", args=[customer])) for customer in "ab")
         client.dismiss_run(dismissed, reason="one run")
         client.dismiss_schedule("pay", "acme", reason="one schedule")
         ask(f"archive {tmp_path}/archive --key {tmp_path}/key --url {served.url}")

@@ -219,11 +219,12 @@ def test_dismissal_of_the_job_counts_for_a_listed_failure_of_any_age(tmp_path):
     assert settled_by(failures[done]) == run_id_text(by_hand)
 
 
-@pytest.mark.parametrize("dismissed", [0, 2])
+@pytest.mark.parametrize("dismissed", [0, 1, 2])
 def test_dismissal_of_an_item_covers_all_its_failures(tmp_path, dismissed):
     scene = Scene()
     failed = [scene.fail(scene.trigger("acme")) for _ in range(3)]
-    dismiss_run(scene, failed[dismissed], "OPS-1")
+    with history_of(records_of(scene), tmp_path) as history:
+        scene.send(history.complete_dismissal(commands.DismissRun("dump", failed[dismissed], True, note="OPS-1")))
     assert not scene.faults()
     later = scene.fail(scene.trigger("acme"))
     failures = failures_of(scene, tmp_path)

@@ -11,11 +11,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import DismissRun, DismissSchedule
+from slimjobs.core.node.history.queries.listed import listed_periods
 from slimjobs.core.node.history.queries.make_ups import origins_of
 from slimjobs.core.node.history.queries.retries import PIECE_OF_RUN
 from slimjobs.core.node.history.queries.schedule_edits import OWN, other_runs, own_forms, select_forms
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED
-from slimjobs.core.node.history.store.tables import Tables, Value
+from slimjobs.core.node.history.store.tables import LAST_SEQ, Tables, Value
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.rows import StoredRun
 
@@ -44,7 +45,11 @@ def for_schedule(tables: Tables, command: DismissSchedule) -> DismissSchedule:
 
 def for_run(tables: Tables, command: DismissRun, row: StoredRun) -> DismissRun:
     failed = _ended_without_success(tables, row.job, _SAME_WORK, row.seq, row.seq)
-    command = replace(command, runs=_newest_ids(tables, failed - {row.seq}))
+    runs = _newest_ids(tables, failed - {row.seq})
+    listed = listed_periods(tables, [row]).get(row.seq)
+    if listed is not None and listed.until == LAST_SEQ and listed.first.instant < 0 and listed.first.seq != row.seq:
+        runs = (*runs, listed.first.id)  # the list knows an item by its first and its last run
+    command = replace(command, runs=runs)
     origin = origins_of(tables, [row]).get(row.seq)
     if origin is None or origin.seq != row.seq or origin.instant < 0:  # the time of an item is its group's
         return command

@@ -54,7 +54,7 @@ def listed_periods(tables: Tables, failures: Iterable[StoredRun]) -> dict[int, L
         if first is not None:
             ends = ((position, event) for position, event in _unlistings(first) if not _merges(event))
             until, event = next(ends, (LAST_SEQ, None))
-            periods[row.seq] = Listed(final.failure_seq, until, first, event and parse_run_id(event.by_id))
+            periods[row.seq] = Listed(final.failure_seq, until, first, parse_run_id(event.by_id) if event else None)
     return periods
 
 

@@ -153,7 +153,8 @@ def _timed(node: Node) -> Iterator[list[str]]:
             seconds = time.perf_counter() - began
             ended.set()
     used = processor_seconds(node.pid) - used
-    result.append(f"{seconds:.2f} s, {used:.2f} s of the node's processor; others waited at most {1000 * wait.result():.0f} ms")
+    waited_ms = 1000 * wait.result()
+    result.append(f"{seconds:.2f} s, {used:.2f} s of the node's processor; others waited at most {waited_ms:.0f} ms")
 
 
 if __name__ == "__main__":

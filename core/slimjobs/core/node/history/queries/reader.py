@@ -23,7 +23,6 @@ from slimjobs.core.node.history.queries.groups import progress_of, without_hidde
 from slimjobs.core.node.history.queries.parameter_filter import parameter_error
 from slimjobs.core.node.history.queries.schedule_runs import newest_of_schedule
 from slimjobs.core.node.history.queries.triggers import TriggerReader
-from slimjobs.core.node.history.queries.unresolved import newest_unresolved
 from slimjobs.core.node.history.store.schema import is_damage
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array, within
 from slimjobs.core.node.history.work_status import FoundWork
@@ -206,6 +205,8 @@ class HistoryReader:
     ) -> tuple[str, history_conditions.Conditions]:
         """Like `_search`, for one page of a list. Unlike a bulk action, it takes the retries of a schedule's runs."""
         if selected.unresolved is not None:
+            from slimjobs.core.node.history.queries.unresolved import newest_unresolved
+
             seqs = newest_unresolved(self.tables, self._scope, selected, before, limit + 1)
         elif selected.schedule is not None:
             seqs = newest_of_schedule(self.tables, self._scope, selected, before, limit + 1)

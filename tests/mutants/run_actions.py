@@ -43,4 +43,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "row.trusted = True",
         ("http/routes/test_run_actions.py::test_retries_give_external_text_no_internal_rights",),
     ),
+    Mutant(
+        "leader-repeats-an-item-that-has-changed",
+        "core/decide/runs/missing.py",
+        "if not needs_run(command, item) or item.run != repetition.failed:",
+        "if False:",
+        (
+            "core/machine/test_retry_missing.py"
+            "::test_second_command_starts_nothing_whatever_has_become_of_the_first_ones_run",
+        ),
+    ),
 )

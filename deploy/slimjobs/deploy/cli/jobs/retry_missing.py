@@ -33,17 +33,17 @@ def retry_missing(
 ) -> None:
     """Raises `CommandError` with 1 unless every selected item is done, under way or paused."""
     send = partial(client.retry_missing, include_unknown=include_unknown, **where.for_client())
-    if dry_run or not yes:
-        result = send(dry_run=True)
-        _warn_of_old_input(result)
-        if not dry_run and not sys.stdin.isatty():
+    is_unasked = yes and not dry_run
+    result = _queue_all(client, job, send) if is_unasked else send(dry_run=True)
+    if result.started and result.has_newer_success:
+        risk = "old input would run after newer, which could roll a deployment back"
+        print_warning(f"warning: a newer run has succeeded, so {risk}")
+    if not (yes or dry_run):
+        if not sys.stdin.isatty():
             raise needs_yes(f"{counted(result.started)} would be queued")
-        if not dry_run and result.started:
+        if result.started:
             confirm(f"Queue {counted(result.started)}?")
-    if not dry_run and (yes or result.started):
-        result = _queue_all(client, job, send)
-        if yes:
-            _warn_of_old_input(result)
+            result = _queue_all(client, job, send)
     has_items = result.started or result.under_way or result.paused or result.unknown or result.refused
     if not (has_items or result.is_queue_full) and where != HistoryFilter(job=job):
         print_warning(f"no listed item matches the filters; `slimjobs missing {job}` lists all")
@@ -55,12 +55,6 @@ def retry_missing(
         for line in _what_is_left(job, where, result):
             print_warning(line)
         raise CommandError(ExitCode.FAILED)
-
-
-def _warn_of_old_input(result: MissingRetry) -> None:
-    if result.started and result.has_newer_success:
-        risk = "old input would run after newer, which could roll a deployment back"
-        print_warning(f"warning: a newer run has succeeded, so {risk}")
 
 
 def _queue_all(client: Client, job: str, send: partial[MissingRetry]) -> MissingRetry:

@@ -68,7 +68,7 @@ async def list_page(api: ApiContext, context: RequestContext, arguments: RouteAr
             await trio.lowlevel.checkpoint()
     following = cursor_text(part.after(len(part.items))) if part.has_more else None
     if selection.after is not None:
-        return json_response(200, PageJson(rows, following), reader.index)
+        return json_response(200, PageJson(rows, following), reader.read_index)
     totals = await reader.totals()
     page = PageJson(
         items=rows,
@@ -80,7 +80,7 @@ async def list_page(api: ApiContext, context: RequestContext, arguments: RouteAr
         counted=totals.counted,
         has_newer_success=totals.has_newer_success,
     )
-    return json_response(200, page, reader.index)
+    return json_response(200, page, reader.read_index)
 
 
 def _facts_of_runs(items: Sequence[Item], history: HistoryQueries) -> dict[str, _Facts]:

@@ -61,7 +61,7 @@ async def retry_part(api: ApiContext, context: RequestContext, arguments: RouteA
     selected = [item for item, is_match in zip(part.items, is_selected, strict=True) if is_match]
     needed = [item for item in selected if needs_run(command, item) and not _is_newer(item, part)]
     result = RetryJson()
-    index = reader.index
+    index = reader.read_index
     outcomes: dict[str, RunId | str | None] = dict.fromkeys(item.id for item in needed)
     if needed and not arguments[DRY_RUN]:
         outcomes, reply = await _send(reader, command, needed)
@@ -132,7 +132,7 @@ async def _send(
     repetitions = tuple(each for each in chosen if isinstance(each, Repetition))
     if not repetitions:
         return outcomes, None
-    reply = await api.command(replace(command, items=repetitions, selected_at=reader.index), reader.context)
+    reply = await api.command(replace(command, items=repetitions, selected_at=reader.read_index), reader.context)
     if isinstance(reply.value, MissingRetried):
         for repetition, refusal in zip(repetitions, reply.value.refusals, strict=False):
             outcomes[repetition.item] = refusal or repetition.request.run
@@ -175,7 +175,9 @@ async def _follow_up(reader: ListReader, item: Item) -> Repetition | str:
     assert item.run is not None
     assert item.parent is not None
     service = reader.api.service
-    found = await service.history.read(partial(_parent, item.parent), viewer=ADMINISTRATOR, read_index=reader.index)
+    found = await service.history.read(
+        partial(_parent, item.parent), viewer=ADMINISTRATOR, read_index=reader.read_index
+    )
     target = service.definition_for(item.job)
     if found is None or target is None:
         return _NO_INPUT

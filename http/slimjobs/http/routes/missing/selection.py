@@ -56,7 +56,7 @@ class ListReader(NamedTuple):
     api: ApiContext
     context: RequestContext
     selection: Selection
-    index: int
+    read_index: int
     """The reads see at least this much of the log."""
 
     @classmethod
@@ -81,10 +81,10 @@ class ListReader(NamedTuple):
         return await self._state(lambda state: read_totals(state, self.context.rights, where, StepBudget()))
 
     async def history(self, query: Callable[[HistoryQueries], _T]) -> _T:
-        return await self.api.service.history.read(query, viewer=self.context.rights, read_index=self.index)
+        return await self.api.service.history.read(query, viewer=self.context.rights, read_index=self.read_index)
 
     async def _state(self, read: Callable[[State], Steps[_T | Refusal]]) -> _T:
-        found = await self.api.service.read_in_steps(read, self.index)
+        found = await self.api.service.read_in_steps(read, self.read_index)
         if isinstance(found, Refusal):
             raise BadRequest(found)
         return found

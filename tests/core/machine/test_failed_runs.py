@@ -9,11 +9,11 @@ from slimjobs.core.machine.attention.missing_work import MissingWork
 from slimjobs.core.machine.stepping import at_once
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Requeue
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import RunFailed, run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
-from slimjobs.projections.snapshot import restore, snapshot_frames
+from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
 from slimjobs.projections.work import failed_run_folds, folds
 from tests.core.machine.support.alert_scene import AlertScene
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
@@ -116,6 +116,38 @@ def test_run_that_was_queued_before_the_failure_makes_it_under_way(others_before
     assert [each.next_run for each in items(scene)] == [second]
     scene.succeed()
     assert items(scene) == []
+
+
+def test_waiting_try_of_the_same_work_makes_a_failure_under_way():
+    scene = scene_with(requeue=Requeue(1, 60), number_parallel_job=2)
+    fail(scene, "acme")
+    scene.wait(5 * MINUTE)
+    [last_try] = scene.active()
+    fail(scene, "acme")
+    scene.fail(last_try)
+    assert [each.next_run for each in items(scene)] == list(scene.state.queued)
+
+
+def test_node_that_began_at_a_snapshot_finds_the_same_queued_run():
+    """A snapshot does not keep the order in which the lists of dependencies first occurred."""
+    scene = scene_with()
+    scene.trigger("other")
+    failing = scene.trigger("acme")
+    scene.trigger(overrides=Overrides(args=("acme",), depends_on=("db",)))
+    scene.trigger("acme")
+    scene.succeed()
+    restored = restore(snapshot_frames(scene.state))
+    for state in (scene.state, restored):
+        apply_events(state, [RunFailed(failing, "BackoffLimitExceeded", "")])
+    assert state_hash(restored) == state_hash(scene.state)
+
+
+def test_runs_that_name_the_same_parent_but_have_other_input_are_other_work():
+    parent = (EnvironmentVariable(PARENT_VARIABLE, run_id_text(b"the-parent")),)
+    scene = scene_with()
+    acme = fail(scene, overrides=Overrides(args=("acme",), environments=parent))
+    succeed(scene, overrides=Overrides(args=("bolt",), environments=parent))
+    assert runs(scene) == [acme]
 
 
 def test_with_replace_queued_the_key_is_the_work():
@@ -266,6 +298,20 @@ def test_dropped_follow_up_is_missing_until_a_run_for_its_parent_succeeds():
     for_parent = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, run_id_text(parent)),))
     succeed(scene, job="load", overrides=for_parent)
     assert items(scene, "load") == []
+
+
+def test_dropped_follow_up_of_an_external_caller_is_under_way_when_it_is_started():
+    scene = chain(load=replace(JOB, max_queued_jobs=1))
+    others = [scene.trigger(each, job="load") for each in ("first", "second")]
+    parent = succeed(scene, "acme", internal=False)
+    for run in others:
+        scene.send(commands.CancelRun(run, internal=True))
+    [item] = items(scene, "load")
+    for_parent = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, run_id_text(parent)),))
+    request = commands.RunRequest(item.run, "load", for_parent)
+    repetition = commands.Repetition(item.id, item.run, request, is_external=True)
+    scene.send(commands.RetryMissing("load", (repetition,), internal=True))
+    assert states(scene, "load") == ["UnderWay"]
 
 
 # Giving up ----------------------------------------------------------------------------------------------------------

@@ -69,6 +69,14 @@ def test_leader_stops_before_an_item_that_was_dismissed_or_triggered_meanwhile()
     assert scene.send(replace(command, items=command.items[2:])) == MissingRetried(())
 
 
+def test_failed_run_by_hand_and_a_skipped_time_with_its_input_get_one_run():
+    scene = Scene([plan("0 1 * * *", "a")])
+    scene.fail(scene.trigger("a"))
+    scene.outage(5 * HOUR)
+    assert scene.send(read(scene, "a", "a")) == MissingRetried(("",))
+    assert scene.states() == ["UnderWay", "UnderWay"]
+
+
 def test_bulk_retry_that_was_selected_earlier_must_select_again():
     scene = with_failures("a")
     command = read(scene, "a")

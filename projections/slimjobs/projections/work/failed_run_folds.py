@@ -137,9 +137,10 @@ def inherited_work(state: State, event: RunEnqueued) -> bytes:
     row = state.failed_runs.get(state.versions[event.definition].name)
     if row is not None:
         _, parent = _without_parent(event.overrides)
-        positions = [] if event.retry_of is None else row.find(Field.RUN, event.retry_of)
+        positions = row.find(Field.RUN, event.retry_of or event.run)  # a dropped follow-up starts with its listed id
         if parent != NO_RUN and event.external is not True:
-            positions += row.find(Field.PARENT, parent)
+            inputs = NO_INPUT, _work_of(state, event, b"").input
+            positions += (each for each in row.find(Field.PARENT, parent) if row.at(each).input in inputs)
         if positions:
             return row.at(positions[0]).work
     original = None if event.retry_of is None else state.active_or_finished(event.retry_of)
@@ -262,9 +263,7 @@ def _unfinished_with_work(state: State, name: str, failed: _Work, entry: Failed)
         return
     active = (run for run in queue.holders if run in state.active and state.active[run].admission > entry.admission)
     replaceable = replaceable_runs(queue, failed.event.job, failed.event.overrides.concurrency_key or "")
-    queued = chain(
-        replaceable, (queue.order.run_at(place) for lane in queue.lanes.values() for place in lane.after(-1))
-    )
+    queued = chain(replaceable, map(queue.order.run_at, queue.order.after(-1)))
     for run in chain(islice(active, MAX_EXAMINED), islice(queued, MAX_EXAMINED)):
         other = _work_of_unfinished(state, run)
         if run != failed.event.run and other.work == entry.work:

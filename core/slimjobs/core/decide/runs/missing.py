@@ -56,10 +56,13 @@ def decide_retry(command: RetryMissing, ctx: DecisionContext) -> Decision | erro
     runs: list[tuple[RunRequest, Version]] = []
     size = 0
     no_room = ""
+    has_triggered = False
     for repetition in command.items:
         item = find_item(state, command.job, repetition.item)
         if item is None or not _is_as_read(item, repetition, command, ctx) or len(runs) >= MAX_REPETITIONS:
             break
+        if has_triggered and item.schedule is not None and not item.has_own_time:
+            break  # those runs may do its work, which the state shows only after this record
         job = repetition.request.job
         is_full = is_half_full(state, job, ctx.limits, tight, fills_paused=True, added_runs=len(runs), added_bytes=size)
         decision = errors.HALF_FULL if is_full and command.leaves_room else _decide_item(item, repetition, command, ctx)
@@ -72,6 +75,7 @@ def decide_retry(command: RetryMissing, ctx: DecisionContext) -> Decision | erro
         new = [each for each in decision.events if type(each) is RunEnqueued]
         runs += ((RunRequest(run.run, run.job, run.overrides, run.path), state.versions[run.definition]) for run in new)
         size += sum(caller_bytes(each.overrides, each.path) for each in new)
+        has_triggered |= item.schedule is None
         refusals.append("")
         events += decision.events
     # Each item was checked as if it were alone. If they do not fit together, take fewer.

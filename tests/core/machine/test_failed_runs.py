@@ -300,18 +300,21 @@ def test_dropped_follow_up_is_missing_until_a_run_for_its_parent_succeeds():
     assert items(scene, "load") == []
 
 
-def test_dropped_follow_up_of_an_external_caller_is_under_way_when_it_is_started():
+@pytest.mark.parametrize("is_external", [False, True])
+def test_dropped_follow_up_is_under_way_when_it_is_started_and_given_up_when_that_is_cancelled(is_external):
     scene = chain(load=replace(JOB, max_queued_jobs=1))
     others = [scene.trigger(each, job="load") for each in ("first", "second")]
-    parent = succeed(scene, "acme", internal=False)
+    parent = succeed(scene, "acme", internal=not is_external)
     for run in others:
         scene.send(commands.CancelRun(run, internal=True))
     [item] = items(scene, "load")
     for_parent = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, run_id_text(parent)),))
     request = commands.RunRequest(item.run, "load", for_parent)
-    repetition = commands.Repetition(item.id, item.run, request, is_external=True)
+    repetition = commands.Repetition(item.id, item.run, request, is_external=is_external)
     scene.send(commands.RetryMissing("load", (repetition,), internal=True))
     assert states(scene, "load") == ["UnderWay"]
+    scene.send(commands.CancelRun(item.run, internal=True))
+    assert items(scene, "load") == []
 
 
 # Giving up ----------------------------------------------------------------------------------------------------------
@@ -361,6 +364,18 @@ def test_item_is_given_up(how):
     assert items(scene) == []
     assert outcomes(scene) == ["Closed"]
     assert scene.state.given_up == {}
+
+
+def test_job_that_was_removed_before_its_follow_up_was_due_can_be_dismissed():
+    scene = chain()
+    parent = scene.trigger("acme")
+    scene.jobs.update(dump=JOB)
+    del scene.jobs["load"]
+    scene.declare(())
+    scene.succeed(parent)
+    assert [each.cause for each in items(scene, "load")] == ["FollowUpDropped"]
+    scene.send(commands.DismissJob("load", internal=True))
+    assert items(scene, "load") == []
 
 
 def test_work_that_is_retried_after_its_dismissal_is_resolved():

@@ -323,6 +323,8 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunFailed | runs.RunD
     work = _work_of_unfinished(state, event.run)
     enqueued = work.event
     name = state.versions[enqueued.definition].name
+    if not event.stays_owed and _give_up_at(state, name, Field.RUN, event.run):  # a dropped follow-up that was started
+        return
     if enqueued.group is None and enqueued.retry_of is not None:
         is_scheduled = enqueued.scheduled_at is not None and work.parent == NO_RUN
         if not event.stays_owed and _give_up_at(state, name, Field.WORK, work.work):

@@ -178,7 +178,7 @@ class Ledger:
     def final_failures(self):
         """The runs that have failed with no try left, and those that may count as such.
 
-        The latter are between two attempts or were stopped there, or their next try has not started.
+        The latter are between two attempts or were stopped there, or `Replace` may have deleted their next try.
         """
         if self.job.members:
             failed = [run for run in self.outcomes if not run.succeeded]
@@ -189,7 +189,7 @@ class Ledger:
         failed_tries, latest, sure, unsure = Counter(), {}, [], []
         for run in self.runs:
             if not self.has_failed(run):
-                if run.end < inf:
+                if run.end < inf and not self.was_replaced(run):
                     del failed_tries[run.piece]
             elif run.attempts <= self.keys.get("BackoffLimit", 0) and run.exit_code != TERMINATED and tries == 1:
                 unsure.append(run)

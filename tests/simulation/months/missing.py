@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from tests.simulation.months.facts import DAY, text
 from tests.simulation.months.ledger import Ledger
-from tests.simulation.months.verdicts import SLACK, Piece
+from tests.simulation.months.verdicts import SLACK, Bounds, Piece
 
 RETENTION = 30 * DAY
 EXPIRY_DELAY = DAY
@@ -158,6 +158,16 @@ class MissingWork:
         return [loss for losses in self.items.values() for loss in losses if not self.is_paused(loss)]
 
     # Messages -------------------------------------------------------------------------------------------------------
+
+    def extent(self):
+        """The number of scheduled items that need somebody: they have failed, or are not under way."""
+        lower = upper = 0
+        for losses in self.items.values():
+            if self.ledger.schedule_of(losses[0].piece) and not self.is_paused(losses[0]):
+                failures, states = [each for each in losses if each.cause == "Failed"], self.states(losses)
+                lower += any(each.is_sure for each in (losses if states == {"Missing"} else failures))
+                upper += bool(failures) or "Missing" in states
+        return Bounds(lower, upper)
 
     def first_failures(self):
         """The first new failures after a quiet day. One is not new if its work had failed already.

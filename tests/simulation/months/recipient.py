@@ -26,12 +26,11 @@ PAUSES = ("QueuePaused", "PoolPaused")
 LISTS = ("Began", "Ended", "Ongoing", "Notices")
 
 
-def has_rare_failure(job, attempts, at):
-    """Whether one of the job's schedules has failed in the hour before this time, and is not due in the hour after."""
-    scheduled = (run for run in runs_of(attempts, until=at) if run.job in job.names and run.time is not None)
-    failed = [run for run in scheduled if run.exit_code and run.end > at - HOUR]
-    rare = (each for each in job.schedules if next_time(each.expression, at) > at + HOUR)
-    return any(schedule.name in (None, run.work) for schedule in rare for run in failed)
+def is_waiting_useless(facts, job, attempts, at):
+    """Whether the job lacks a scheduled time that no run in the hour after this time will do."""
+    missing = Judge(facts, job, runs_of(attempts, until=at), at).missing
+    schedules = filter(None, (missing.origin.schedule_of(loss.piece) for loss in missing.unpaused))
+    return any(missing.origin.job.catches_up or next_time(each.expression, at) > at + HOUR for each in schedules)
 
 
 class Recipient:
@@ -110,7 +109,7 @@ class Recipient:
                 self._cut_at[name].append(at)
 
     def _may_return_at_once(self, entry, at):
-        return has_rare_failure(self._job_of(entry), self.world.simulation.attempts, at)
+        return is_waiting_useless(self.world.facts, self._job_of(entry), self.world.simulation.attempts, at)
 
     def _job_of(self, entry):
         """A paused pool has one job, whose name it bears."""
@@ -124,16 +123,16 @@ class Recipient:
         return any(_repeated_keys(data) <= _repeated_keys(each) for each in recent)
 
     def _has_doubled(self, entry, runs, at):
-        """Whether an entry counts twice the failures of the last one with its key, and the attempts bear that out."""
-        job = self._job_of(entry)
-        if job is None or entry["Kind"] != "RunFailed":
+        """Whether failures have doubled since the last entry with this key, and the attempts bear that out."""
+        job, facts = self._job_of(entry), self.world.facts
+        if job is None or entry["Kind"] not in MISSING_KINDS:
             return False
-        last = next((each for _, _, each in reversed(self._entries[job]) if each["Key"] == entry["Key"]), {})
+        earlier = ((at, each) for at, _, each in reversed(self._entries[job]) if each["Key"] == entry["Key"])
+        last_at, last = next(earlier, (job.since, {}))
         if job.triggers and entry["Failures"] >= max(2 * last.get("Failures", 0), MIN_DOUBLED):
             return True
-        losses = Judge(self.world.facts, job, runs, at).missing.unpaused
-        failing = {loss.piece.work for loss in losses if loss.piece.time and loss.cause == "Failed"}
-        return len(failing) >= entry.get("FailingSchedules", 0) >= max(2 * last.get("FailingSchedules", 0), 1)
+        before = Judge(facts, job, runs_of(self.world.simulation.attempts, until=last_at), last_at).missing
+        return Judge(facts, job, runs, at).missing.extent().upper >= max(2 * before.extent().lower, 1)
 
     def _has_first_failure(self, entry, runs, at):
         """Whether an entry may bring the first new failure after a quiet day."""

@@ -10,7 +10,7 @@ from random import Random
 from tests.simulation.fault_receiver import LISTS, FaultReceiver, described, time_of
 from tests.simulation.months.facts import DAY, HOUR, MINUTE, Job, Schedule, text
 from tests.simulation.months.ledger import runs_of
-from tests.simulation.months.recipient import has_rare_failure
+from tests.simulation.months.recipient import is_waiting_useless
 from tests.simulation.months.stories import start_of
 from tests.simulation.months.world import World
 
@@ -27,7 +27,8 @@ def played(case, seed):
         violations = list(case(world, Random(f"{seed} {case.__name__}")))
         messages = _messages(world)
         attempts = world.simulation.attempts
-    receiver = FaultReceiver(may_return_at_once=lambda _, at: has_rare_failure(world.facts.jobs[0], attempts, at))
+    facts = world.facts
+    receiver = FaultReceiver(may_return_at_once=lambda _, at: is_waiting_useless(facts, facts.jobs[0], attempts, at))
     violations += (f"{rule}: {described(each)}" for each in messages for rule in receiver.receive(each))
     return messages, violations
 

@@ -14,8 +14,8 @@ from slimjobs.client import Client, RequestRefused
 from slimjobs.client.blocking.transport import HttpTransport
 from slimjobs.core.work import job_plan
 from slimjobs.core.work.job_make_up import make_up_job
-from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests
 from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob
+from slimjobs.deploy.cli.reports import room
 from tests.deploy.cli.support.busy_relay import busy_relay
 from tests.deploy.cli.support.customers import DAY, HOUR, PARAMETERS, configuration, starting_services
 
@@ -234,7 +234,7 @@ def test_full_queue_is_waited_for_and_customers_who_leave_meanwhile_get_nothing(
         waits.append(seconds)
         app.advance(60)
 
-    monkeypatch.setattr(job_make_up_requests, "time", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(room, "time", SimpleNamespace(sleep=sleep))
     printed = app.make_up()
     assert len(waits) > 1
     assert printed.err.count("waiting for room") == 1
@@ -267,7 +267,7 @@ def test_command_leaves_half_of_the_queue_but_always_goes_on(start, monkeypatch,
         app.client.resume_queue("report")
         app.advance(100)
 
-    monkeypatch.setattr(job_make_up_requests, "time", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(room, "time", SimpleNamespace(sleep=sleep))
     app.make_up()
     assert max(lengths) == most
     app.advance(HOUR)
@@ -300,7 +300,7 @@ def test_waiting_tries_of_the_commands_own_runs_are_no_other_work(start, monkeyp
         if len(lengths) == 4:
             raise KeyboardInterrupt
 
-    monkeypatch.setattr(job_make_up_requests, "time", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(room, "time", SimpleNamespace(sleep=sleep))
     app.make_up(code=130)
     assert max(lengths) == 10 + 1  # one run had the slot while the command filled its half
 
@@ -345,7 +345,7 @@ def test_command_can_be_repeated_after_an_interruption_and_a_lost_response(start
     def interrupt(_):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(job_make_up_requests, "time", SimpleNamespace(sleep=interrupt))
+    monkeypatch.setattr(room, "time", SimpleNamespace(sleep=interrupt))
     assert "stopped after queuing at least 3 runs; repeat the command" in app.make_up(code=130).err
     app.advance(600)
     app.simulation.lose_responses(1)

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests
+from slimjobs.deploy.cli.reports import room
 from tests.deploy.cli.support.customers import DAY, configuration, starting_services
 
 pytestmark = pytest.mark.slow
@@ -36,7 +36,7 @@ def start(monkeypatch, capfd):
                 assert next(waits, None) is not None, "the command waits for ever"
                 app.advance(600)
 
-            monkeypatch.setattr(job_make_up_requests, "time", SimpleNamespace(sleep=sleep))
+            monkeypatch.setattr(room, "time", SimpleNamespace(sleep=sleep))
             return app
 
         yield with_missed_days

@@ -8,8 +8,7 @@ from datetime import date
 import pytest
 
 from slimjobs.client import AccessDenied, Client, NotFound, RequestInvalid
-from slimjobs.deploy.cli.jobs import retry_missing
-from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests
+from slimjobs.deploy.cli.reports import retry_missing, room
 from slimjobs.testing import AttemptOutcome
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.deploy.cli.support.customers import DAY, HOUR, JOB, PARAMETERS, configuration, starting_services
@@ -191,14 +190,14 @@ def test_half_of_the_queue_is_left_and_the_command_goes_on_when_there_is_room(st
         app.client.resume_queue("report")
         app.advance(60)
 
-    monkeypatch.setattr(job_make_up_requests.RemoteJob, "wait_for_room", wait)
+    monkeypatch.setattr(room.RoomWait, "wait", wait)
     assert retry(app).out == "7 runs queued\n"
     assert max(queued) == 2
     assert app.served() == [("a", day) for day in range(1, 8)]
 
 
 def test_command_does_not_wait_at_a_paused_queue(start, monkeypatch):
-    monkeypatch.setattr(job_make_up_requests, "ROOM_POLL_SECONDS", 0)
+    monkeypatch.setattr(room, "ROOM_POLL_SECONDS", 0)
     app = with_skipped_days(start(MaxQueuedJobs=2, **EVERY_TIME), "a")
     app.client.pause_queue("report")
     assert "the queue 'report' is paused" in retry(app, code=1).err
@@ -206,7 +205,7 @@ def test_command_does_not_wait_at_a_paused_queue(start, monkeypatch):
 
 
 def test_command_does_not_wait_for_ever_behind_another_paused_queue(start, monkeypatch):
-    monkeypatch.setattr(job_make_up_requests, "ROOM_POLL_SECONDS", 0)
+    monkeypatch.setattr(room, "ROOM_POLL_SECONDS", 0)
     monkeypatch.setattr(retry_missing, "MAX_IDLE_POLLS", 3)
     app = start(settings={"SlimFaas__MaxQueuedJobs": 4})
     app.simulation.reload({"Configurations": {"report": JOB, "other": JOB}})

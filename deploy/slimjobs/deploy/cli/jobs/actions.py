@@ -27,6 +27,7 @@ from slimjobs.deploy.cli.arguments.filters import (
 from slimjobs.deploy.cli.arguments.options import RUN_ID, client_options, combine_options, run_argument
 from slimjobs.deploy.cli.client import connect, print_warning
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
+from slimjobs.deploy.cli.reports.retry_missing import retry_missing
 from slimjobs.deploy.cli.reports.unknown_outcome import advising_repetition
 from slimjobs.deploy.cli.reports.unknown_schedule import unknown_schedule_note
 from slimjobs.deploy.cli.reports.waiting import report_new_run
@@ -112,8 +113,6 @@ def retry(
     if every item is done, under way or paused.
     """
     if missing:
-        from slimjobs.deploy.cli.jobs.retry_missing import retry_missing  # other commands start faster without it
-
         if wait or logs or key is not None or include_retried:
             raise click.UsageError("--missing does not work with --wait, --logs, --key or --include-retried.")
         job, where = _job_with_missing_work(run, options)

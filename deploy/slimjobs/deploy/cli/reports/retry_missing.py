@@ -19,7 +19,7 @@ from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments.confirmation import confirm, counted, needs_yes
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import print_warning
-from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob
+from slimjobs.deploy.cli.reports.room import RoomWait
 from slimjobs.deploy.exits import CommandError, ExitCode
 
 MAX_LISTED_REFUSALS: Final = 10
@@ -58,12 +58,12 @@ def retry_missing(
 
 
 def _queue_all(client: Client, job: str, send: partial[MissingRetry]) -> MissingRetry:
-    queue = RemoteJob(client, job, {})
+    room = RoomWait(client, job)
     idle_polls = 0
     try:
         total = send()
         while total.is_queue_full and idle_polls < MAX_IDLE_POLLS:
-            queue.wait_for_room(total.detail)
+            room.wait(total.detail)
             part = send(after=total.next)
             idle_polls = 0 if part.started or _has_queued_runs(client, job) else idle_polls + 1
             total = joined_retries(total, part)

@@ -261,6 +261,20 @@ def test_with_catch_up_seconds_each_time_of_a_follow_up_needs_its_own_run(with_k
     assert runs(scene, "load") == []
 
 
+def test_retry_does_the_work_of_a_follow_up_that_failed_before_its_job_got_catch_up_seconds():
+    scene = chain([plan("0 9 * * *")])
+    scene.wait(9 * HOUR)
+    scene.succeed()
+    scene.fail(job="load")
+    scene.jobs["load"] = replace(JOB, catch_up_seconds=WEEK)
+    scene.declare(scene.schedules)
+    [item] = items(scene, "load")
+    scene.trigger(job="load", retry_of=item.run, scheduled_at=item.instant)
+    assert states(scene, "load") == ["UnderWay"]
+    scene.succeed(job="load")
+    assert items(scene, "load") == []
+
+
 def test_retry_of_an_earlier_day_does_not_do_a_later_follow_up():
     scene = chain([plan("0 9 * * *")])
     scene.wait(9 * HOUR)

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from slimjobs.eventlog.events import runs
-from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.roles import NOTIFICATION_OWNER
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
@@ -81,10 +81,15 @@ def _work_of(state: State, event: RunEnqueued, inherited: bytes) -> _Work:
         own_input = NO_INPUT
     else:
         work = _digest(own_input, parent, is_external)
-    work = inherited or _ANY_TIME + work
-    if definition.catch_up_seconds is not None and event.scheduled_at is not None and work.startswith(_ANY_TIME):
-        work = OWN_TIME + _digest(work, event.scheduled_at)
+    work = inherited or _with_own_time(_ANY_TIME + work, definition, event.scheduled_at)
     return _Work(event, work, own_input if work.startswith(_ANY_TIME) else NO_INPUT, parent)
+
+
+def _with_own_time(work: bytes, definition: Definition, instant: int | None) -> bytes:
+    """Only for new work: a retry must still match its entry after the job has got `CatchUpSeconds`."""
+    if definition.catch_up_seconds is None or instant is None or work.startswith(OWN_TIME):
+        return work
+    return OWN_TIME + _digest(work, instant)
 
 
 def _without_parent(overrides: Overrides) -> tuple[Overrides, RunId]:
@@ -169,6 +174,8 @@ def note_follow_up(state: State, event: runs.FollowUpEvent) -> None:
         return
     of_parent = _work_of_run(state, parent)
     work = _work_of_follow_up(of_parent, on_failure=bool(parent.reason))
+    target = state.versions[state.current.get(event.target, parent.definition)].definition
+    work = _with_own_time(work, target, parent.scheduled_at)
     if isinstance(event, runs.FollowUpDropped):
         _note_dropped(state, event, of_parent.event, work)
         return

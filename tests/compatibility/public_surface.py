@@ -108,6 +108,9 @@ def metrics(node):
     return {family.name + ("_total" if family.type == "counter" else ""): family for family in families}
 
 
+MISSING_WORK = "RunFailed", "ScheduleSkipped"
+
+
 def assert_responses(node, expectations):
     """Wait until the routes show what `expected.json` lists: runs that were interrupted must end first."""
     found = []
@@ -115,7 +118,10 @@ def assert_responses(node, expectations):
     def all_hold():
         found.clear()
         for each in expectations:
-            found.extend(differences(each["holds"], observed(node.request("GET", each["get"]), each), each["get"]))
+            if each["get"] == "/attention" and is_about_missing_work(each):
+                found.extend(unlisted_faults(node, each))
+            else:
+                found.extend(differences(each["holds"], observed(node.request("GET", each["get"]), each), each["get"]))
         return not found
 
     try:
@@ -123,6 +129,32 @@ def assert_responses(node, expectations):
     except AssertionError as error:
         error.add_note("\n".join(found))
         raise
+
+
+def is_about_missing_work(expectation):
+    has_faults = any(each.get("Severity") == "Fault" for each in expectation["holds"])
+    return has_faults and expectation.get("only", {}).get("Kind") in MISSING_WORK
+
+
+def unlisted_faults(node, expectation):
+    """A release had a fault for each skipped schedule, and one for the last failed try.
+
+    Each must now be an item of its job's one fault, unless a further try or a newer run is still to do its work.
+    """
+    faults = [each for each in node.get("/attention") if each["Kind"] in MISSING_WORK and each["Severity"] == "Fault"]
+    for expected in expectation["holds"]:
+        job = (expectation["only"] | expected)["Job"]
+        subject = expected["Subject"]
+        of_job = [each for each in faults if each["Job"] == job]
+        if len(of_job) == 1 and not differences(expected, of_job[0]):
+            continue
+        items = node.get(f"/missing?job={job}&limit=1000")["Items"]
+        if len(of_job) == 1 and any(subject in (each["Run"], each["Schedule"]) for each in items):
+            continue
+        run = node.request("GET", f"/runs/{subject}").body
+        is_still_tried = (run.get("RequeuedAs") or run.get("ReplacedBy")) and node.get(f"/runs?job={job}&status=Queued")
+        if not is_still_tried:
+            yield f"{job}: {expected} is not in {of_job} or {items}"
 
 
 def assert_history(cluster, node, expected):

@@ -150,6 +150,15 @@ def test_runs_that_name_the_same_parent_but_have_other_input_are_other_work():
     assert runs(scene) == [acme]
 
 
+def test_item_stays_under_way_if_one_of_its_two_runs_is_cancelled():
+    scene = scene_with(number_parallel_job=2)
+    fail(scene, "acme")
+    first = scene.trigger("acme")
+    second = scene.trigger("acme")
+    scene.send(commands.CancelRun(first, internal=True))
+    assert [each.next_run for each in items(scene)] == [second]
+
+
 def test_with_replace_queued_the_key_is_the_work():
     def deploy(key, version):
         return {"overrides": Overrides(args=(version,), concurrency_key=key)}
@@ -273,6 +282,19 @@ def test_retry_does_the_work_of_a_follow_up_that_failed_before_its_job_got_catch
     assert states(scene, "load") == ["UnderWay"]
     scene.succeed(job="load")
     assert items(scene, "load") == []
+
+
+@pytest.mark.parametrize("by", ["its schedule", "an external caller"])
+def test_only_a_run_by_hand_does_a_follow_up_by_its_input(by):
+    scene = chain({"load": (plan("0 9 * * *"),)})
+    succeed(scene, "acme")
+    failed = scene.fail(job="load")
+    if by == "its schedule":
+        scene.wait(9 * HOUR)
+    else:
+        scene.trigger(job="load", internal=False)
+    scene.succeed(job="load")
+    assert runs(scene, "load") == [failed]
 
 
 def test_retry_of_an_earlier_day_does_not_do_a_later_follow_up():

@@ -123,7 +123,9 @@ def _done_by(row: FailedRuns, run: _Work) -> list[int]:
     """The positions of the entries whose work this run does. A run for an earlier scheduled time does no later one."""
     positions = row.find(Field.WORK, run.work)
     if run.input != NO_INPUT and run.parent == NO_RUN:
-        positions = sorted({*positions, *row.find(Field.INPUT, run.input)})
+        is_by_hand = run.event.scheduled_at is None and run.event.external is not True
+        with_input = (each for each in row.find(Field.INPUT, run.input) if is_by_hand or row.at(each).parent == NO_RUN)
+        positions = sorted({*positions, *with_input})
     instant = run.event.scheduled_at
     return [each for each in positions if instant is None or row.at(each).instant <= instant]
 
@@ -339,10 +341,20 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunFailed | runs.RunD
         if event.stays_owed and enqueued.requeues and not is_scheduled:  # so the failure before this try is final
             admission = state.next_admission if active is None else active.admission
             _join(state, name, work, _entry(work, enqueued.retry_of, state.at, admission))
+    _pass_to_other_run(state, name, work)
     is_still_owed = event.stays_owed and state.owed.schedule_of(event.run) is not None
     is_lost = not (is_still_owed or state.owed.is_settled(event.run))
     named = NamedWork(GivenUp.CANCELLED, event.run, work=work.work)
     given_up_folds.note_cancellation(state, enqueued.job, named, is_lost=is_lost)
+
+
+def _pass_to_other_run(state: State, name: str, stopped: _Work) -> None:
+    row = state.failed_runs.get(name, FailedRuns())
+    for position in row.find(Field.WORK, stopped.work):
+        entry = row.at(position)
+        if entry.next_run == stopped.event.run:
+            other = next(_unfinished_with_work(state, name, stopped, entry), NO_RUN)
+            row.put(position, entry._replace(next_run=other))
 
 
 def _give_up_at(state: State, name: str, field: Field, value: bytes) -> bool:

@@ -46,7 +46,6 @@ def missing_entry(job: str, summary: Summary, remedies: Remedies, *, with_detail
     """The text of an alert is in the log and goes to webhooks. So it has no details: aliases, or a refusal's words."""
     viewer = remedies.viewer
     newest = summary.newest
-    lone = newest if summary.total == 1 else None
     about = summary.last_failure if summary.has_failure else newest
     text = "; ".join(_sentences(remedies.state, summary, viewer if with_details else EXTERNAL))
     entry = AttentionEntry(
@@ -56,7 +55,7 @@ def missing_entry(job: str, summary: Summary, remedies: Remedies, *, with_detail
         _remedy(job, summary, remedies),
         job=job,
         subject="" if about is None else _subject(about),
-        at=summary.since if lone is None else lone.at,
+        at=summary.since if about is None else about.at,
         failing_schedules=summary.failing_schedules,
         missing=summary.total,
         under_way=summary.under_way,

@@ -108,7 +108,7 @@ def test_rows_tell_what_failed_what_took_long_and_what_runs_next(page, served):
     expect(lines("rotate-logs", "Last run")).to_have_text(["Succeeded 8 h ago", re.compile(r"^took \d+ s$")])
     expect(lines("send-digest", "Next run")).to_have_text([re.compile(r"^in [45]\d min$"), "Every day at 09:30"])
     expect(lines("transcode", "Next run")).to_have_count(0)
-    expect(card(page, "Jobs").locator(".badge")).to_have_text(["next", "2 running", "1 queued"])
+    expect(card(page, "Jobs").locator(".badge")).to_have_text(["2 running", "1 queued", "next"])
     expect(job_row(page, "sync-inventory").locator(".badge")).to_have_text("next")
 
     job_row(page, "customer-export").get_by_role("link", name="12 schedules").click()

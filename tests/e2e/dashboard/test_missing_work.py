@@ -226,7 +226,7 @@ def test_dropped_follow_up_is_named_as_such_and_can_be_run(page):
     jobs = {"dump": {"Command": ["dump"], "OnSuccess": ["upload"]}, "upload": {"Command": ["up"], "MaxQueuedJobs": 1}}
     with Simulation({"Configurations": jobs}) as simulation, closing(page):
         simulation.client.pause_queue("upload")
-        simulation.client.trigger("upload")
+        simulation.client.trigger("upload", ["other work"])
         simulation.client.trigger("dump")
         simulation.advance(60)
         simulation.client.resume_queue("upload")

@@ -85,7 +85,10 @@ def test_trigger_starts_and_cancels_its_own_run(page, served, failed):
 def test_operate_steers_its_jobs(page, served, failed):
     keep_signed_in(page, TOKENS["ops"])
     visit(page, f"{served.url}/#/deploy-web")
-    expect(actions(page)).to_have_text(["Pause queue", "Trigger", "Add schedule", "Run now", "Edit", "Pause"])
+    of_missing = ["Run all again", "Dismiss all", "Run again", "Dismiss"]
+    expect(actions(page)).to_have_text(
+        ["Pause queue", "Trigger", *of_missing, "Add schedule", "Run now", "Edit", "Pause"]
+    )
     visit(page, f"{served.url}/#/deploy-web/{failed}")
     press(page, "Retry")
     expect(fact(page, "Retry of")).to_have_text(failed)

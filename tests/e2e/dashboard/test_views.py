@@ -255,6 +255,7 @@ def test_changes_are_filtered(page, shown):
     expect(page.locator("tbody tr")).to_have_text([re.compile("Queue paused.*reindex.*on-call")])
 
 
+@pytest.mark.usefixtures("failing_requests")  # the list of missing work does not know the name
 def test_job_may_have_the_name_of_a_view(page, shown):
     visit(page, f"{shown.node.url}/#/runs")
     expect(page.locator(".notice")).to_contain_text("This job has no definition of its own")

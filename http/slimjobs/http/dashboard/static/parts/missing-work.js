@@ -165,6 +165,7 @@ export function missingWork(job, scheduleName) {
   /** @param {Schedule} [schedule] */
   function draw(schedule) {
     const list = source.value;
+    if (source.error?.status === 404) return null; // a name that the node does not know has no missing work
     if (!list) return source.error && card(TITLE, null, note(`This list cannot be read: ${source.error.message}`));
     if (!list.Total && !list.Paused) return null;
     const current = list.cursors.length;

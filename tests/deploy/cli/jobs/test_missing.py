@@ -196,6 +196,13 @@ def test_half_of_the_queue_is_left_and_the_command_goes_on_when_there_is_room(st
     assert app.served() == [("a", day) for day in range(1, 8)]
 
 
+def test_item_that_is_missing_behind_the_pass_gives_exit_code_1(start, monkeypatch):
+    app = with_skipped_days(start(settings={"SlimFaas__MaxQueuedJobs": 4}, **EVERY_TIME), "a")
+    app.fail("a")
+    monkeypatch.setattr(room.RoomWait, "wait", lambda *_: app.advance(600))
+    assert "2 items failed again or moved while this command waited" in retry(app, code=1).err
+
+
 def test_command_does_not_wait_at_a_paused_queue(start, monkeypatch):
     monkeypatch.setattr(room, "ROOM_POLL_SECONDS", 0)
     app = with_skipped_days(start(MaxQueuedJobs=2, **EVERY_TIME), "a")

@@ -34,7 +34,7 @@ def retry_missing(
     """Raises `CommandError` with 1 unless every selected item is done, under way or paused."""
     send = partial(client.retry_missing, include_unknown=include_unknown, **where.for_client())
     is_unasked = yes and not dry_run
-    result = _queue_all(client, job, send) if is_unasked else send(dry_run=True)
+    result, passed = _queue_all(client, job, send) if is_unasked else (send(dry_run=True), 0)
     if result.started and result.has_newer_success:
         risk = "old input would run after newer, which could roll a deployment back"
         print_warning(f"warning: a newer run has succeeded, so {risk}")
@@ -43,7 +43,7 @@ def retry_missing(
             raise needs_yes(f"{counted(result.started)} would be queued")
         if result.started:
             confirm(f"Queue {counted(result.started)}?")
-            result = _queue_all(client, job, send)
+            result, passed = _queue_all(client, job, send)
     has_items = result.started or result.under_way or result.paused or result.unknown or result.refused
     if not (has_items or result.is_queue_full) and where != HistoryFilter(job=job):
         print_warning(f"no listed item matches the filters; `slimjobs missing {job}` lists all")
@@ -51,27 +51,32 @@ def retry_missing(
         click.echo(json.dumps({key: value for key, value in result.raw.items() if key not in ("Next", "Detail")}))
     else:
         click.echo(_summary(result, dry_run))
-    if not result.is_complete:
+    if passed:
+        print_warning(f"{counted(passed, 'item')} failed again or moved while this command waited; repeat it")
+    if passed or not result.is_complete:
         for line in _what_is_left(job, where, result):
             print_warning(line)
         raise CommandError(ExitCode.FAILED)
 
 
-def _queue_all(client: Client, job: str, send: partial[MissingRetry]) -> MissingRetry:
+def _queue_all(client: Client, job: str, send: partial[MissingRetry]) -> tuple[MissingRetry, int]:
+    """Also returns how many items need a run behind the pass. An edit gives a declared schedule another position."""
     room = RoomWait(client, job)
     idle_polls = 0
     try:
         total = send()
+        has_waited = total.is_queue_full
         while total.is_queue_full and idle_polls < MAX_IDLE_POLLS:
             room.wait(total.detail)
             part = send(after=total.next)
             idle_polls = 0 if part.started or _has_queued_runs(client, job) else idle_polls + 1
             total = joined_retries(total, part)
+        passed = send(dry_run=True).started if has_waited and total.is_complete else 0
     except (ClientError, CommandError, KeyboardInterrupt) as error:
         if not isinstance(error, RequestRefused) or error.is_temporary:
             print_warning("stopped, and may have queued some runs; repeat the command for the others")
         raise
-    return total
+    return total, passed
 
 
 def _has_queued_runs(client: Client, job: str) -> bool:

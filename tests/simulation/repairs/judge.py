@@ -178,8 +178,10 @@ def times_for_list(customer, now):
     lacking = [due for due in customer.due_times(now) if customer.lacks(due)]
     if customer.plan.is_paused or not lacking or any(at > lacking[-1].at for at in customer.successes):
         return Selection()
-    latest = frozenset(lacking[-1:])
-    return Selection(latest) if is_owed(customer, lacking[-1]) else Selection(optional=frozenset(lacking))
+    was_cut = any(work.at > lacking[-1].at for work in customer.ledger) or not customer.plan.includes(now.date())
+    if was_cut or not is_owed(customer, lacking[-1]):  # the service keeps only the first and the last time
+        return Selection(optional=frozenset(lacking))
+    return Selection(frozenset(lacking[-1:]))
 
 
 def check_runs(customer, since, before, after):

@@ -53,7 +53,7 @@ class Repairs:
                 customer = Customer(f"customer-{number}", number < self._declared, random.random() < 0.3)
                 self._customers.append(customer)
                 self._service.set_plan(customer, self._new_plan())
-            for _ in range(INCIDENTS):
+            for number in range(INCIDENTS):
                 self._live(random.randint(1, 40), edits=3)
                 self._repair_schedule(random.choice(self._customers))
                 first_day = self._day(-1, 0)
@@ -61,7 +61,8 @@ class Repairs:
                 self._live(random.randint(1, 12), edits=CUSTOMERS)
                 for customer in random.sample(self._customers, 2):
                     self._repair_schedule(customer)
-                self._repair_by_list()
+                if number:  # otherwise the period would never have a schedule's latest time
+                    self._repair_by_list()
                 self._repair_period(JOB, (first_day, self._day(1, 1)), judge.times_for_job, "JOB")
             self._finish()
 
@@ -172,7 +173,8 @@ class Repairs:
 
     def _repair(self, line, select, name):
         """Run one command, and compare its runs with the times that `select` gives for each customer."""
-        self._service.deploy(self._random.choice([{}, SHORT_QUEUE]))
+        waits_for_room = name != "JOB/ID"
+        self._service.deploy(self._random.choice([{}, SHORT_QUEUE if waits_for_room else {}]))
         service = self._service
         service.read_ledger()
         now = self._simulation.now
@@ -193,10 +195,13 @@ class Repairs:
         self._simulation.advance(2 * MINUTE)
         service.read_ledger()
         self.cases[f"commands as {role}"] += 1
+        # An edit can move an item behind the pass, and a run can fail again there. The command must then say so.
+        is_left = name == "the list" and done.returncode == 1 and not editing and service.has_missing_items()
         try:
             for customer in self._customers:
-                judge.check_runs(customer, now, before[customer], after[customer])
-            assert done.returncode == 0, f"the command exits with {done.returncode}"
+                wanted = judge.Selection(optional=frozenset().union(*after[customer])) if is_left else after[customer]
+                judge.check_runs(customer, now, before[customer], wanted)
+            assert done.returncode == 0 or is_left, f"the command exits with {done.returncode}"
         except AssertionError as error:
             error.add_note(f"at {now}, as {role}: slimjobs {line}\n{done.stderr}")
             raise

@@ -94,6 +94,9 @@ class Service:
             token = self.simulation.tokens[role]
             return slimjobs_in_process(*line.split(), SLIMJOBS_URL=self.simulation.url, SLIMJOBS_TOKEN=token)
 
+    def has_missing_items(self):
+        return any(item.state == "Missing" for item in self.client.missing(job=JOB))
+
     def read_ledger(self):
         """An attempt does not show its `SLIMFAAS_SCHEDULED_DATE`, so that is taken from the event of its run."""
         events = self.client.events(job=self._worker, types=["RunEnqueued"], after=0, follow=False)

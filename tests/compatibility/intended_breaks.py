@@ -17,6 +17,15 @@ INTENDED_BREAKS: dict[str, dict[str, str]] = {
     },
     "output": {
         "history: history --csv --all-columns": "add the column `ScheduledDate` at its end",
+        **dict.fromkeys(
+            (
+                f"{section}: status --json"
+                for section in ("after the outage", "make_up_of_a_job", "queues", "single_dismissals")
+            ),
+            "Read `slimjobs missing --json`",
+        ),
+        "history: events --job broken --from 1 --json": "Skip the types that you do not know",
+        "archives: archive new --key key --json": "Skip the types that you do not know",
         "configurations: check unquoted.yaml": "Put them in quotes.",
         "configurations: check unquoted.yaml --json": "Put them in quotes.",
         "configurations: check --strict unquoted.yaml": "Put them in quotes.",

@@ -472,7 +472,7 @@ def use_make_ups_of_failed_times(client):
 
 def use_lists_of_failures(client):
     for job in ("fail", "noisy"):
-        run = client.node.trigger(job)
+        run = client.node.trigger(job, "other work than the schedule's")
         client.node.until_status(job, run, "Failed")
         unresolved = client.call("GET", "/runs", 200, {"job": job, "unresolved": "latest"}).body
         assert [row["Id"] for row in unresolved] == [run]

@@ -43,8 +43,12 @@ NOT_COMPARED = {
 }
 """`test_released_commands` and `test_released_settings` check these."""
 
+OF_NEW_LOG = r"^(aliases|cluster|groups|history|make_up_of_a_job|queues|role \w+|runs of \w+|schedules|single_\w+):"
+
 VARYING = [
     ("", r"\b[0-9a-f]{8}-[0-9]+\b(?=[\",])"),  # the id of a request
+    # The scenario's own log has further records in this version. The indexes of stored logs are compared.
+    (OF_NEW_LOG, r'(?im)(?:(?<=index": )|(?<=index":)|(?<=index": ")|(?<=index":"))\d+|^\d+(?=,)'),
     ("cluster status", r"\d+\.\d+\.\d+"),  # the version
     ("cluster status", r'\b[0-9a-f]{64}\b|(?<="EventLevel": )\d+'),  # the state's hash covers its level
     ("cluster backup", r'(?<="Bytes": )\d+'),

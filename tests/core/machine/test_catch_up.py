@@ -468,7 +468,7 @@ def test_counted_times_keep_the_dates_of_their_former_zone():
     scene.down_until(60)
     subscribe(scene, replace(daily(), time_zone="Asia/Tokyo"))
     schedule = scene.state.schedules.by_id[ACME]
-    assert scene.fault().at == at(15)
+    assert "missing since 2023-11-15T09:00:00+00:00" in scene.fault().text
     assert schedule.plan_of(at(15)).time_zone == "Pacific/Honolulu"
 
 

@@ -75,6 +75,8 @@ class Requests:
             "limitQueue": {"Limit": 99},
             "reportArchive": {"Through": 1},
         }.get(route.name)
+        if route.name == "retryMissing":
+            await self.run(job, "Failed")
         if route.name == "dismissItem":
             body = {"Job": job, "Id": await self.run(job, "Failed")}
         target = f"{route.path.format(**values)}?{urlencode(query)}"

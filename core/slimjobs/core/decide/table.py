@@ -3,58 +3,23 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from functools import partial, reduce
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import msgspec
 
 from slimjobs.core.decide import archives, clock, commands, definitions, dismissal, validation
-from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.context import DecisionContext
+from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import HALF_FULL, SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, early_runs, restrictions, trigger
-from slimjobs.core.decide.runs.finishing import IsSpared
 from slimjobs.core.decide.schedules import addition, make_up, management, patches, restore
-from slimjobs.core.decide.schedules.calendar import Calendar
 from slimjobs.core.decide.schedules.room import is_half_full, with_half_of_keys
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.state import State
 
 C = TypeVar("C", bound=commands.Command)
-
-
-class LeaderContext(msgspec.Struct, frozen=True):
-    """What the leader knows besides the state: its settings, its recent retries, and the condition of the members."""
-
-    calendar: Calendar
-    first_instants: management.KnownInstants
-    image_required: bool
-    kept_since: Callable[[int], int]
-    """Returns, for a given time, how far back the history then keeps ended runs (both Unix ms)."""
-    receivers: Callable[[], Collection[str]]
-    """The jobs that receive notifications."""
-    is_selection_outdated: Callable[[commands.Trigger], bool]
-    limits_for_ended_runs: Callable[[], Limits]
-    tight_limits: Callable[[], Limits | None]
-    memory_refusal: Callable[[Decision], Refusal | None]
-    decide_transfer: Callable[[str], Decision | Refusal]
-    """Decides a leadership transfer. Unlike other decisions it has a side effect: it chooses the successor.
-
-    That is harmless to repeat. The response does not wait for the commit.
-    """
-    decide_removal: Callable[[str], Decision | Refusal]
-    find_notices: dismissal.FindNotices
-
-
-class DecisionContext(msgspec.Struct, frozen=True, gc=False):
-    """What a decision may depend on."""
-
-    state: State
-    limits: Limits
-    wall_ms: int
-    leader: LeaderContext
-    is_spared: IsSpared
 
 
 class CommandSpec(msgspec.Struct, Generic[C], frozen=True):

@@ -10,8 +10,6 @@ The second node then reads the list again from that item on. So no work is repea
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.cron import is_time_zone
@@ -25,6 +23,7 @@ from slimjobs.core.decide.commands import (
     RunSchedule,
     Trigger,
 )
+from slimjobs.core.decide.context import DecisionContext
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.follow_ups import enqueue_follow_up
 from slimjobs.core.decide.runs.group_items import forbid_items
@@ -38,9 +37,6 @@ from slimjobs.eventlog.events.schedules import Author, ScheduleMadeUp
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Version, caller_bytes
 from slimjobs.projections.work.missing import Item, ItemState, find_item
-
-if TYPE_CHECKING:
-    from slimjobs.core.decide.table import DecisionContext
 
 
 def decide_retry(command: RetryMissing, ctx: DecisionContext) -> Decision | errors.Refusal:

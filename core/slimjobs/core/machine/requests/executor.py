@@ -19,11 +19,12 @@ from slimjobs.core.decide.commands import (
     Transferred,
     Trigger,
 )
+from slimjobs.core.decide.context import DecisionContext, LeaderContext
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal, Unavailable, UnavailableKind
 from slimjobs.core.decide.runs.dry_run import dry_run_of
 from slimjobs.core.decide.runs.stopping import run_to_stop
-from slimjobs.core.decide.table import COMMANDS, DecisionContext, LeaderContext
+from slimjobs.core.decide.table import COMMANDS
 from slimjobs.core.machine.attention.holdups import HoldupTracker
 from slimjobs.core.machine.attention.listing import notices_to_dismiss
 from slimjobs.core.machine.cluster.level_gate import LevelGate

@@ -29,7 +29,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response
-from slimjobs.http.routes.missing.missing import DRY_RUN, INCLUDE_UNKNOWN, RefusedJson, RetryJson
+from slimjobs.http.routes.missing.forms import DRY_RUN, INCLUDE_UNKNOWN, RefusedJson, RetryJson
 from slimjobs.http.routes.missing.selection import ListReader, cursor_text, selection_of
 from slimjobs.http.routes.parameters import RouteArguments, bad_request
 from slimjobs.http.routes.runs.retry_requests import refuse_removed_job

@@ -17,7 +17,7 @@ from slimjobs.core.node.history.rendering import HistoryRunJson
 from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import SHORT_OF_MEMORY, ApiContext, BadRequest, RequestContext
-from slimjobs.http.routes.missing.missing import AFTER, ITEM
+from slimjobs.http.routes.missing.forms import AFTER, ITEM
 from slimjobs.http.routes.parameters import RouteArguments, bad_request
 from slimjobs.http.routes.runs.history import MAX_IDS, run_filter
 from slimjobs.projections.history.views import RunExtras, RunFilter

@@ -164,12 +164,20 @@ def assert_history(cluster, node, expected):
     assert set(expected["only_in_store"]) <= {run["Id"] for run in runs}
 
 
+def without_later_events(body):
+    """This version adds an event to a release's last failure when that leaves the list of missing work."""
+    if not isinstance(body, dict):
+        return body
+    lists = (name for name in ("Events", "LogEvents") if isinstance(body.get(name), list))
+    return body | {name: [each for each in body[name] if each.get("Type") != "FailureUnlisted"] for name in lists}
+
+
 def observed(response, expectation):
     """The part of a response that the expectation's `holds` describes."""
     if "only" in expectation and response.status == 200:
         return [entry for entry in response.body if not differences(expectation["only"], entry)]
     if not expectation.get("digest"):
-        return response.body
+        return without_later_events(response.body)
     headers = {name: response.headers[name] for name in expectation["holds"]}
     return headers | {"Bytes": len(response.content), "Sha256": hashlib.sha256(response.content).hexdigest()}
 

@@ -206,7 +206,7 @@ def note_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
 
 
 def note_failed_time(state: State, run: Run) -> None:
-    """A schedule now owes the work of this run, so an earlier run by hand with its input is no further item."""
+    """Removes the entry of a failed run by hand with the same input. The schedule's item now stands for it."""
     name = state.versions[run.definition].name
     row = state.failed_runs.get(name)
     if row is not None:
@@ -326,7 +326,7 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunFailed | runs.RunD
             _give_up_at(state, state.versions[ended.definition].name, Field.RUN, event.run)
         return
     active = state.active.get(event.run)
-    is_known = active is not None and active.is_cancelled  # the earlier event has said who cancelled it
+    is_known = active is not None and active.is_cancelled  # the earlier event records who cancelled it
     if is_known or not (event.stays_owed or state.failed_runs or state.faults.by_key):
         return
     work = _work_of_unfinished(state, event.run)

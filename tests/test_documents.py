@@ -75,7 +75,7 @@ its own values, even without a leader. On Kubernetes the pods carry the usual an
 - [pod-monitor.yaml](../../deploy/monitoring/pod-monitor.yaml) is for the Prometheus Operator.
 - [alerts.yaml](../../deploy/monitoring/alerts.yaml) has rules for alerts. If you write your own, alert when
   `slimfaas_jobs_problems`, `slimfaas_jobs_faults` or `slimfaas_jobs_missing_times` is above 0. The last counts
-  [missing work](attention.md#missing-work), including failed runs.
+  [missing work](missing-work-rules.md), including failed runs.
 - [dashboard.json](../../deploy/monitoring/dashboard.json) is a dashboard for Grafana.
 
 An [external caller](../access.md), such as a Prometheus in another namespace, gets the sum of all private jobs under
@@ -172,6 +172,15 @@ def test_section_links_resolve(page: Path) -> None:
     for link in SECTION.finditer(page.read_text(encoding="utf-8")):
         target = page.parent / link["page"] if link["page"] else page
         assert link["heading"] in anchors_of_headings(target.read_text(encoding="utf-8")), link[0]
+
+
+def test_pages_that_the_source_names_exist() -> None:
+    roots = ("eventlog", "projections", "core", "http", "deploy")
+    suffixes = (".py", ".js", ".yaml", ".txt", ".service")
+    files = (file for root in roots for file in (REPOSITORY / root).rglob("*") if file.suffix in suffixes)
+    named = {page for file in files for page in re.findall(r"\bdocs/[\w/-]+\.md", file.read_text(encoding="utf-8"))}
+    assert named
+    assert [page for page in named if not (REPOSITORY / page).exists()] == []
 
 
 def test_prose_of_the_manual_has_no_further_terms_for_missing_work() -> None:

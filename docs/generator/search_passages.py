@@ -25,8 +25,6 @@ PAGE_WEIGHTS = {
 }
 # A row for a plain word, such as the argument `token`, says less about that word than a section does.
 PLAIN_ROW_WEIGHT = 0.7
-# The heading of a list of links, which keeps the anchors of sections that have moved. See static/moved.js.
-MOVED_SECTIONS = "On other pages"
 # A comment below a heading has the words that readers search for, if the section says it in others.
 KEYWORDS = re.compile(r"<!-- search: (.*) -->")
 
@@ -71,8 +69,6 @@ def _section_weights(sections: list[navigation.Section]) -> Iterator[tuple[str, 
 def _passages(app: Sphinx, page: str, weight: float) -> Iterator[dict[str, object]]:
     for node in app.env.get_doctree(page).findall(_is_passage):
         title, *content = node.children
-        if title.astext() == MOVED_SECTIONS:
-            continue
         content.sort(key=lambda child: isinstance(child, nodes.literal_block))  # excerpts read better from prose
         is_plain_row = isinstance(node, nodes.row) and re.fullmatch("[a-z]+", title.astext())
         yield {

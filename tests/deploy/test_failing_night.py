@@ -1,6 +1,6 @@
 """The manual's night with three failures happens as it is told, in virtual time.
 
-attention.md has the jobs and Ada's commands, and notifications.md the webhook and its messages.
+missing-work.md has the jobs and Ada's commands, and notifications.md the webhook and its messages.
 """
 
 import re
@@ -17,7 +17,7 @@ from tests.support.transcripts import Transcript, matches
 
 pytestmark = [pytest.mark.slow, pytest.mark.dated]
 
-ATTENTION = "docs/reference/attention.md"
+STORY = "docs/reference/missing-work.md"
 NOTIFICATIONS = "docs/reference/notifications.md"
 RUN = re.compile(r"(?P<job>\w+)/[a-z2-7]{16}\b")
 MINUTE = 60
@@ -37,7 +37,7 @@ def mend_jobs(simulation):
 def morning(tmp_path):
     """The service at 08:30, after a healthy day and the night."""
     jobs = tmp_path / "jobs.yaml"
-    jobs.write_text(next(blocks(NOTIFICATIONS, "yaml")) + next(blocks(ATTENTION, "yaml")))
+    jobs.write_text(next(blocks(NOTIFICATIONS, "yaml")) + next(blocks(STORY, "yaml")))
     with Simulation(jobs, start="2027-03-01T01:00Z", tokens={"ada": "admin"}) as simulation:
         mend_jobs(simulation)
         advance_to(simulation, 2, 20)
@@ -58,7 +58,7 @@ def type_commands(simulation, console, directory, failing=()):
     """Run a `console` block with the ids of the night's runs, and compare the output with the block's."""
     troubled = {attempt.job: attempt.run_id for attempt in simulation.attempts if attempt.exit_code != 0}
     console = RUN.sub(lambda run: f"{run['job']}/{troubled[run['job']]}", console)
-    transcript = Transcript(ATTENTION, console)
+    transcript = Transcript(STORY, console)
     settings = {"SLIMJOBS_URL": simulation.url, "SLIMJOBS_TOKEN": simulation.tokens["ada"]}
     clock = shifted_clock(simulation.now.timestamp() - time.time())
     transcript.check(run_in_shell(transcript.script, directory, {}, **settings, **clock), failing)
@@ -69,7 +69,7 @@ def messages_by_time(simulation):
 
 
 def test_commands_print_what_the_page_shows(morning, tmp_path):
-    first_status, repairs, last_status = blocks(ATTENTION, "console")
+    first_status, repairs, last_status, *_ = blocks(STORY, "console")
     type_commands(morning, first_status, tmp_path, failing=["slimjobs status"])
     type_commands(morning, repairs, tmp_path)
     morning.advance(20 * MINUTE)
@@ -91,7 +91,7 @@ def test_webhook_gets_the_messages_that_the_page_shows(morning):
 def test_webhook_gets_the_notice_of_an_outage_that_the_page_shows(tmp_path):
     _, notice, *_ = blocks(NOTIFICATIONS, "text")
     jobs = tmp_path / "jobs.yaml"
-    with_poll = next(blocks(ATTENTION, "yaml")).replace("sync", "poll").replace("0 * * * *", "*/5 * * * *")
+    with_poll = next(blocks(STORY, "yaml")).replace("sync", "poll").replace("0 * * * *", "*/5 * * * *")
     jobs.write_text(next(blocks(NOTIFICATIONS, "yaml")) + with_poll)
     with Simulation(jobs, start="2027-03-02T02:12:00Z") as simulation:
         simulation.outage(timedelta(hours=1, minutes=49, seconds=12))

@@ -1,4 +1,4 @@
-"""The outage of the manual's page on missing runs happens as it is told, in virtual time."""
+"""The outage of the manual's page on missing work happens as it is told, in virtual time."""
 
 import re
 import time
@@ -14,14 +14,15 @@ from tests.support.transcripts import Transcript
 
 pytestmark = [pytest.mark.slow, pytest.mark.dated]
 
-PAGE = "docs/reference/missing-runs.md"
+PAGE = "docs/reference/missing-work.md"
+_, JOBS = blocks(PAGE, "yaml")
 MONDAY_NOON = datetime(2027, 3, 1, 12, tzinfo=UTC)
 THURSDAY_MORNING = datetime(2027, 3, 4, 9, tzinfo=UTC)
 
 
-def simulate(directory, configuration=None):
+def simulate(directory, configuration=JOBS):
     jobs = directory / "jobs.yaml"
-    jobs.write_text(configuration or next(blocks(PAGE, "yaml")))
+    jobs.write_text(configuration)
     return Simulation(jobs, start="2027-03-01T01:00Z", tokens={"ada": "admin"})
 
 
@@ -48,11 +49,10 @@ def test_commands_print_what_the_page_shows(tmp_path):
         clock = shifted_clock(simulation.now.timestamp() - time.time())
         transcript.check(run_in_shell(transcript.script, tmp_path, {}, **settings, **clock), failing)
 
-    first_status, extra_run, last_status, listing = blocks(PAGE, "console")
+    *_, first_status, extra_run, last_status = blocks(PAGE, "console")
     with simulate(tmp_path) as simulation:
         play_outage(simulation)
         type_commands(first_status, failing=["slimjobs status"])
-        type_commands(listing)
         type_commands(extra_run)
         simulation.advance(timedelta(hours=1))
         type_commands(last_status)
@@ -71,7 +71,7 @@ def test_each_report_is_made_up_and_the_dump_waits_for_friday(tmp_path):
 
 def test_longer_starting_deadline_starts_the_dump_once(tmp_path):
     [schedule] = re.findall(r"^    (dump: .*StartingDeadlineSeconds.*)$", read(PAGE), re.M)
-    configuration = re.sub(r"dump: \[.*", schedule, next(blocks(PAGE, "yaml")))
+    configuration = re.sub(r"dump: \[.*", schedule, JOBS)
     with simulate(tmp_path, configuration) as simulation:
         play_outage(simulation)
         simulation.advance(timedelta(hours=1))

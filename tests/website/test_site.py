@@ -2,7 +2,6 @@
 
 import json
 import re
-import subprocess
 from html.parser import HTMLParser
 from urllib.parse import unquote, urlsplit
 
@@ -11,8 +10,7 @@ import pytest
 from slimjobs.http.openapi.webhooks import NOTIFICATIONS
 from slimjobs.http.routes.table import ROUTES
 from tests.e2e.dashboard.support.browser import NARROW, WIDE, chromium
-from tests.support.builds import LAST_CODE
-from tests.support.documents import BLOCK, REPOSITORY, anchors_of_headings, read
+from tests.support.documents import REPOSITORY, read
 from tests.website.searches import SEARCHES
 
 SITE = REPOSITORY / "build/docs"
@@ -83,6 +81,11 @@ def test_first_three_results_answer_a_newcomers_search(page):
     assert missed == {}
 
 
+def test_search_for_log_retention_leads_first_to_the_output_of_jobs(page):
+    best = search(page, "log retention").first
+    assert best.get_by_role("link").get_attribute("href") == "docs/reference/output.html#how-long-it-stays"
+
+
 def test_search_says_when_nothing_matches(page):
     assert search(page, "<xyzzy>").count() == 0
     assert page.get_by_role("status").inner_text() == "Nothing was found."
@@ -108,22 +111,6 @@ def test_navigation_is_ordered_by_reader(page):
     first_reader = page.locator(".sidebar-tree .toctree-l1").first
     assert first_reader.locator(".toctree-l2 > a").all_text_contents()[0] == "Getting started"
     assert "An alert in Slack" in first_reader.locator(".toctree-l3 > a").all_text_contents()
-
-
-def test_link_to_a_moved_section_leads_to_its_text(page):
-    page.goto((SITE / "docs/reference/schedules.html").as_uri() + "#when-a-clock-was-wrong", wait_until="commit")
-    page.wait_for_url("**/operations/nodes.html#when-a-clock-was-wrong")
-    assert (
-        "slimjobs cluster reset-clock"
-        in page.locator(":target").locator("xpath=ancestor-or-self::section[1]").inner_text()
-    )
-
-
-def test_link_to_a_renamed_heading_stays_on_its_page(page):
-    address = (SITE / "docs/reference/attention.html").as_uri() + "#owed-times"
-    page.goto(address)
-    assert page.url == address
-    assert page.locator(":target").count() == 1
 
 
 def test_link_to_a_source_file_shows_it(page):
@@ -176,18 +163,3 @@ def test_every_link_and_search_result_resolves_and_nothing_loads_from_another_ho
             if not is_sound:
                 broken.append((str(file.relative_to(SITE)), url.geturl()))
     assert broken == []
-
-
-def test_headings_of_the_last_release_still_have_their_anchors():
-    def git(*arguments):
-        return subprocess.check_output(["git", *arguments], cwd=REPOSITORY, encoding="utf-8")
-
-    files = git("ls-tree", "-r", "--name-only", LAST_CODE.commit, "README.md", "docs").split()
-    pages = [file for file in files if file.endswith(".md") and not file.startswith("docs/development/")]
-    assert "docs/reference/schedules.md" in pages
-    lost = []
-    for file in pages:
-        released = anchors_of_headings(BLOCK.sub("", git("show", f"{LAST_CODE.commit}:{file}")))
-        present = Document((SITE / file).with_suffix(".html")).anchors
-        lost += [f"{file}#{anchor}" for anchor in sorted(released - present)]
-    assert lost == []

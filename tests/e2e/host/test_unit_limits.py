@@ -1,4 +1,4 @@
-"""Limits on the whole unit, which the node shares with its jobs unless they have a separate runner."""
+"""Limits on the whole unit, which the node shares with its jobs unless they have a shared runner."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""`slimjobs install`: sets up a node and its separate runner as systemd services.
+"""`slimjobs install`: sets up a node and its shared runner as systemd services.
 
 It first reads the machine and makes a `plan`, which is a list of `steps`. Then it runs the `checks`, and only then
 changes anything. Every step can be interrupted and repeated, and the units come last. So a machine that has one of our

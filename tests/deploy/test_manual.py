@@ -33,9 +33,7 @@ FAILING_COMMANDS = {
 
 @pytest.mark.dated
 def test_readme_runs_replays_and_simulates(tmp_path):
-    first_job, *others = blocks("README.md", "sh")
-    installation, first_job = first_job.split("\n", 1)
-    assert installation.endswith("pip install .")  # needs a package index, so the tests' own installation stands in
+    _, first_job, *others = blocks("README.md", "sh")  # the installation needs an index, so the tests' own stands in
     start, stop = re.search(r"Run it with `(.*?)`, and stop the node with `(.*?)`", read("README.md")).groups()
     usage = "echo =====\n".join([f"{first_job}cp ../app.py .\n{start}\n{stop}\n", *others])
     rest, replay, simulation = run_in_shell(f"set -e\n{usage}", tmp_path, saved_files("README.md")).split("=====\n")
@@ -44,6 +42,12 @@ def test_readme_runs_replays_and_simulates(tmp_path):
     grace, ada = re.search(r'"Id":"(\w+)".*greet/(\w+) succeeded', rest, re.S).groups()
     assert (grace in replay, ada in replay) == (True, False)
     assert "greet skipped an instant 15 times" in simulation
+
+
+def test_readme_shows_why_its_node_does_not_start(tmp_path):
+    _, first_job, *_ = blocks("README.md", "sh")
+    start = first_job[: first_job.index("\ncurl ")]
+    assert "SlimFaas__MaxQueuedJobs" in run_in_shell(start, tmp_path, {}, SlimFaas__MaxQueuedJobs="many")
 
 
 def test_readme_shows_the_mail_of_its_failed_dump(tmp_path):

@@ -83,7 +83,7 @@ def test_first_three_results_answer_a_newcomers_search(page):
 
 def test_search_for_log_retention_leads_first_to_the_output_of_jobs(page):
     best = search(page, "log retention").first
-    assert best.get_by_role("link").get_attribute("href") == "docs/reference/output.html#how-long-it-stays"
+    assert best.get_by_role("link").get_attribute("href") == "docs/reference/output.html#log-retention"
 
 
 def test_search_says_when_nothing_matches(page):

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
@@ -18,8 +19,13 @@ from tests.support.nodes import slimjobs
 from tests.support.processes import until
 
 HOMELESS = with_pod(nodeSelector={"disk": "none"})
+BY_HAND = with_pod(schedulerName="nobody")
 WITHOUT_ACCOUNT = with_pod(serviceAccountName="nobody")
 UNLIMITED = {**JOB, "Resources": {"Requests": {"cpu": "100m"}, "Limits": {"memory": "64Mi"}}}
+
+
+def with_claim(name):
+    return with_pod(volumes=[{"name": "disk", "persistentVolumeClaim": {"claimName": name}}])
 
 
 @pytest.fixture
@@ -38,9 +44,9 @@ def start(namespace, clock, tmp_path):
     return lambda jobs: serving(namespace, tmp_path / "data", jobs, no_proxy="127.0.0.1", **clock.environment)
 
 
-def quota(namespace, hard):
+def quota(namespace, hard, used="0"):
     namespace.post("", "resourcequotas", {"metadata": {"name": "team"}, "spec": {"hard": hard}})
-    status = {"status": {"hard": hard, "used": dict.fromkeys(hard, "0")}}
+    status = {"status": {"hard": hard, "used": dict.fromkeys(hard, used)}}
     assert namespace.api.request("PATCH", namespace.path("", "resourcequotas", "team/status"), status).status == 200
 
 
@@ -75,7 +81,7 @@ def policy(namespace):
 
 
 def fault_of(served, clock, run):
-    served.until(lambda: "Error creating" in why(served, "work", run), "its pod is refused")
+    served.until(lambda: re.search("Error creating|nodes are", why(served, "work", run)), "its pod cannot start")
     clock.shift(61)
     return served.until(lambda: blocked(served).get("work"), "the job has the fault")
 
@@ -88,6 +94,10 @@ def fault_of(served, clock, run):
         (UNLIMITED, lambda it: limit_range(it, max={"memory": "1Mi"}), "a LimitRange refuses", "maximum memory"),
         (UNLIMITED, lambda it: limit_range(it, default={"cpu": "1m"}), "a LimitRange refuses", "cpu limit"),
         (UNLIMITED, lambda it: quota(it, {"limits.cpu": "9"}), "a quota demands Resources", "must specify limits.cpu"),
+        (UNLIMITED, lambda it: quota(it, {"requests.cpu": "99m"}), "it needs more than the whole", "requests.cpu=100m"),
+        (with_pod(priorityClassName="batch"), lambda _: None, "its PriorityClass is missing", "batch"),
+        (with_pod(runtimeClassName="kata"), lambda _: None, "its RuntimeClass is missing", "kata"),
+        (with_claim("lost"), lambda _: None, "a claim that it refers to is missing", '"lost" not found'),
     ],
 )
 def test_refused_pod_fails_status(namespace, start, clock, job, restrict, words, message):
@@ -112,7 +122,7 @@ def test_wait_for_a_machine_or_a_quota_is_shown_but_no_fault(namespace, start, c
     with start({"homeless": HOMELESS, "limited": JOB}) as served:
         homeless = served.trigger("homeless")
         served.until(lambda: "nodes are available" in why(served, "homeless", homeless), "no machine fits")
-        quota(namespace, {"pods": "0"})
+        quota(namespace, {"pods": "1"}, used="1")
         limited = served.trigger("limited")
         served.until(lambda: "exceeded quota" in why(served, "limited", limited), "the quota is full")
         clock.shift(600)
@@ -129,8 +139,18 @@ def test_wait_for_a_machine_or_a_quota_is_shown_but_no_fault(namespace, start, c
     assert json.loads(as_json.stdout) == {"Running": 2, "Queued": 0, "Problems": [], "Jobs": {}}
 
 
+def test_volume_that_takes_minutes_to_provision_is_no_fault(namespace, start, clock):
+    size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    namespace.post("", "persistentvolumeclaims", {"metadata": {"name": "new"}, "spec": size})
+    with start({"work": with_claim("new")}) as served:
+        run = served.trigger("work")
+        served.until(lambda: "unbound immediate" in why(served, "work", run), "it waits for the volume")
+        clock.shift(600)
+        assert served.get("/attention") == []
+
+
 def test_more_runs_are_counted_than_the_status_lists(namespace, start):
-    quota(namespace, {"pods": "0"})
+    quota(namespace, {"pods": "1"}, used="1")
     with start({"work": {**JOB, "NumberParallelJob": 101}}) as served:
         for _ in range(102):
             served.trigger("work")
@@ -151,21 +171,43 @@ def test_group_starts_with_its_first_item(start):
     assert overview["Totals"]["Started"] == 2
 
 
-def test_failed_mount_is_forgotten_unless_it_is_repeated(namespace, start, clock):
-    with start({"work": with_pod(schedulerName="nobody")}) as served:  # the test reports in place of a kubelet
+def warn(namespace, served, run, reason, message, seconds=0, count=1):
+    """Report an event about the run's pod in place of a kubelet, and wait until `Why` has its message."""
+    (pod,) = served.until(lambda: namespace.api.get(namespace.path("", "pods")).body["items"], "it has a pod")
+    now = datetime.now(UTC)
+    event = {
+        "metadata": {"generateName": "e-"},
+        "involvedObject": {"kind": "Pod", **{key: pod["metadata"][key] for key in ("name", "namespace", "uid")}},
+        "reason": reason,
+        "message": message,
+        "count": count,
+        "firstTimestamp": now.isoformat(),
+        "lastTimestamp": (now + timedelta(seconds=seconds)).isoformat(),
+    }
+    served.until(lambda: namespace.post("", "events", event) or why(served, "work", run) == message, "Why has it")
+
+
+@pytest.mark.parametrize(
+    ("reason", "count", "seconds"),
+    [("FailedAttachVolume", 1, 600), ("FailedCreatePodSandBox", 1, 600), ("FailedMount", 25, 60)],
+)
+def test_warning_needs_no_repetition_and_ends_with_a_pull(namespace, start, clock, reason, count, seconds):
+    with start({"work": BY_HAND}) as served:
         run = served.trigger("work")
-        (pod,) = served.until(lambda: namespace.api.get(namespace.path("", "pods")).body["items"], "it has a pod")
-        now = datetime.now(UTC)
-        event = {
-            "metadata": {"generateName": "e-"},
-            "involvedObject": {"kind": "Pod", **{key: pod["metadata"][key] for key in ("name", "namespace", "uid")}},
-            "reason": "FailedMount",
-            "message": 'MountVolume.SetUp failed for volume "v" : secret "db" not found',
-            "firstTimestamp": now.isoformat(),
-            "lastTimestamp": (now + timedelta(seconds=127)).isoformat(),
-        }
+        warn(namespace, served, run, reason, "the cause", count=count)
+        clock.shift(seconds + 1)
+        fault = served.until(lambda: blocked(served).get("work"), "the job has the fault")
+        assert fault["Text"].endswith(": the cause")
+        warn(namespace, served, run, "Pulling", "")
+        served.until(lambda: not blocked(served), "the fault is gone")
+
+
+def test_failed_mount_is_forgotten_unless_it_is_repeated(namespace, start, clock):
+    with start({"work": BY_HAND}) as served:
+        run = served.trigger("work")
+        warn(namespace, served, run, "FailedMount", 'secret "db" not found', seconds=127)
         clock.shift(127)
-        served.until(lambda: namespace.post("", "events", event) or blocked(served), "the job has the fault")
+        served.until(lambda: blocked(served), "the job has the fault")
         clock.shift(290)
         served.until(lambda: not why(served, "work", run), "the text is gone")
         served.until(lambda: not blocked(served), "the fault is gone")
@@ -177,6 +219,10 @@ def test_timeout_says_why_the_run_never_started(start):
         for job, run in {job: served.trigger(job) for job in jobs}.items():
             assert served.until_status(job, run, "Failed")["Reason"] == "DeadlineExceeded"
         shown = status_of(served).stdout
+        header, *rows = slimjobs("history", "--url", served.url).stdout.splitlines()
+        failures = slimjobs("history", "--failed", "--url", served.url).stdout
+    assert [row[header.index("RAN") : header.index("REASON")].strip() for row in rows] == ["", ""]
+    assert ", after " not in failures
     assert "timed out before it started: Unschedulable: 0/1 nodes are available" in shown
     assert "timed out before it started: FailedCreate: Error creating" in shown
 
@@ -200,6 +246,23 @@ def test_advice_gets_the_corrected_job_going(start, clock, queued, rounds):
             served.until_status(run["Job"], run["Id"], "Succeeded")
         assert served.row("work", delayed)["Status"] == "Queued"
         assert slimjobs("status", "--url", served.url).returncode == 0
+
+
+def test_advice_frees_the_slot_of_a_run_that_fits_no_machine(start):
+    with start({"work": {**JOB, "Resources": {"Requests": {"memory": "512Ti"}}}}) as served:
+        waiting = [served.trigger("work") for _ in range(2)]
+        served.until(lambda: "Insufficient memory" in why(served, "work", waiting[0]), "no machine fits")
+    with start({"work": {**JOB, "Resources": {"Requests": {"memory": "512Ki"}}}}) as served:
+        notice = served.until(lambda: blocked(served).get("work"), "the job has the notice")
+        shown = status_of(served)
+        assert shown.returncode == 0
+        assert notice["Remedy"] in shown.stderr
+        follow(served, notice["Remedy"])
+        retries = [run for run in served.get("/runs") if run.get("RetryOf")]
+        assert sorted(run["RetryOf"] for run in retries) == sorted(waiting)
+        for run in retries:
+            served.until_status("work", run["Id"], "Succeeded")
+        served.until(lambda: not blocked(served), "the notice is gone")
 
 
 def test_refused_retry_ends_the_advice_with_an_error(start, clock, capfd):

@@ -10,16 +10,15 @@ HOUR = 3600
 
 JOB = {"Image": "none", "Command": ["true"]}
 BY_HAND = {"schedulerName": "nobody"}  # the test reports the pod's status in place of a kubelet
-SECRET = {"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "db", "key": "password"}}}
 SIDECAR = {"containers": [{"name": "main"}, {"name": "proxy", "image": "none"}]}
 JOBS = {
-    "secretive": {**JOB, "Environments": [SECRET], "PodTemplate": {"spec": BY_HAND}},
+    "secretive": {**JOB, "PodTemplate": {"spec": BY_HAND}},
     "homeless": {**JOB, "PodTemplate": {"spec": {"nodeSelector": {"disk": "none"}}}},
     "meshed": {**JOB, "PodTemplate": {"spec": BY_HAND | SIDECAR}},
     "limited": JOB,
 }
 CAUSES = {
-    "secretive": "failed to sync secret cache",  # a missing Secret would be the fault `RunBlocked`
+    "secretive": "back-off restarting the container that reads secret db",
     "homeless": "0/1 nodes are available",
     "meshed": "proxy",
     "limited": "exceeded quota: none, requested: pods=1",
@@ -36,7 +35,7 @@ def report(admin, pod, phase, states):
 
 
 def forbid_new_pods(admin, namespace):
-    quotas, hard = f"/api/v1/namespaces/{namespace}/resourcequotas", {"pods": "0"}
+    quotas, hard = f"/api/v1/namespaces/{namespace}/resourcequotas", {"pods": "3"}
     assert admin.post(quotas, {"metadata": {"name": "none"}, "spec": {"hard": hard}}).status == 201
     assert admin.request("PATCH", f"{quotas}/none/status", {"status": {"hard": hard, "used": hard}}).status == 200
 
@@ -50,7 +49,7 @@ def get_stuck(served, admin, namespace):
 
     runs = {job: served.trigger(job) for job in JOBS if job != "limited"}
     pods = {job: pod_of(job) for job in runs}
-    waiting = {"reason": "CreateContainerConfigError", "message": CAUSES["secretive"]}
+    waiting = {"reason": "CrashLoopBackOff", "message": CAUSES["secretive"]}
     report(admin, pods["secretive"], "Pending", [{"waiting": waiting}])
     since = pods["meshed"]["metadata"]["creationTimestamp"]
     ended = {"exitCode": 0, "reason": "Completed", "startedAt": since, "finishedAt": since}

@@ -32,7 +32,7 @@ _CONFIDENTIAL: Final = re.compile(
       (?<![\w/.-]){_KIND}\s | [\s(\[]{_KIND}(?![\w/-]|\.\w)   # a word: secret "db" not found
     | \]\.{_KIND} | "{_KIND}\\?": | {_KIND}(?:Key|Name|Ref|Volume|Env|Pro) | PullSecret   # a field of a pod
     | (?:/namespaces/[\w-]+/|kubernetes\.io[/~]){_KIND}    # the URL of an object, or the path of a volume
-    | (?i:admission[ ]?(?:webhook|policy))
+    | (?i:admission[ ]?(?:webhook|policy)) | '[ ]denied[ ]request
     | The[ ]CronJob[ ]'                                    # as releases have stored it for skipped instants
     """,
     re.VERBOSE,

@@ -5,19 +5,30 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.requests.queries import ShowCluster
-from slimjobs.core.orchestrators.kubernetes.status.obstacles import failed_mount
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Requeue, Resources, Visibility
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from tests.core.machine.support.alert_scene import summaries
-from tests.core.machine.support.pod_scene import NO_SECRET, PULLING, PodScene, refused
+from tests.core.machine.support.pod_scene import (
+    NO_MACHINE,
+    NO_ROOM,
+    NO_SECRET,
+    PULLING,
+    PodScene,
+    not_set_up,
+    refused,
+    unschedulable,
+)
 from tests.core.machine.support.work_scene import HOUR, JOB, MINUTE, plan
-from tests.core.orchestrators.kubernetes.support.objects import condition, pod
 
 BLOCKED = ("RunBlocked", "dump")
 READER = Rights(False, Grant(Role.READ, "reader"))
-NO_MACHINE = pod(conditions=[condition("PodScheduled", "Unschedulable", "0/3 nodes are available", "False")]).status
-NO_ROOM = refused("exceeded quota: team, requested: pods=1, used: pods=9, limited: pods=9")
+NEW_VOLUME = unschedulable("0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.")
+UNKNOWN_REFUSAL = refused("the moon is full")
+UNKNOWN_ERROR = not_set_up("the moon is full", "CreateContainerError")
+ROOT_IMAGE = not_set_up("container has runAsNonRoot and image will run as root")
+ABOVE_QUOTA = refused("exceeded quota: q, requested: limits.cpu=5, used: limits.cpu=0, limited: limits.cpu=4")
+SLOW_WEBHOOK = refused('failed calling webhook "a": context deadline exceeded')
 TOO_LARGE = refused("maximum cpu usage per Container is 1, but limit is 2")
 DENIED = refused('admission webhook "policy" denied the request: no')
 
@@ -31,13 +42,12 @@ def assert_silent(scene, seconds):
         assert scene.entries() == ()
 
 
-def fail_mounts(scene, run, pauses):
-    """Yields before each repetition of the event."""
-    first_ms = scene.world.now.wall_ms
+def fail_mounts(scene, run, pauses, volumes=1):
+    """Yields before each repetition of the events."""
     for pause in (0, *pauses):
         yield scene.wait(pause)
-        message = 'MountVolume.SetUp failed for volume "v" : secret "db" not found'
-        scene.show(run, failed_mount(message, first_ms, scene.world.now.wall_ms).status)
+        for each in range(volumes):
+            scene.warn(run, "FailedMount", f'MountVolume.SetUp failed for volume "v{each}" : secret "db" not found')
 
 
 def test_status_has_the_fault_after_a_minute_and_webhooks_after_five():
@@ -61,7 +71,9 @@ def test_status_has_the_fault_after_a_minute_and_webhooks_after_five():
 
 
 @pytest.mark.slow_after(1)
-@pytest.mark.parametrize("wait", [NO_MACHINE, NO_ROOM, PULLING], ids=["machine", "quota", "image"])
+@pytest.mark.parametrize(
+    "wait", [NO_MACHINE, NO_ROOM, PULLING, NEW_VOLUME], ids=["machine", "quota", "image", "volume"]
+)
 def test_healthy_wait_is_silent_even_with_a_late_secret_and_a_new_leader(wait):
     scene = PodScene()
     run = scene.show(scene.trigger(), wait)
@@ -91,6 +103,65 @@ def test_failed_mount_is_a_fault_throughout_its_repetitions():
     scene = PodScene()
     faults = [scene.faults() for _ in fail_mounts(scene, scene.trigger(), MOUNT_PAUSES)]
     assert faults == [[]] * 8 + [[BLOCKED]] * 6
+
+
+def test_fault_of_four_missing_volumes_needs_no_further_events():
+    scene = PodScene()
+    run = scene.trigger()
+    assert not any(fail_mounts(scene, run, MOUNT_PAUSES[:5], volumes=4))
+    assert_silent(scene, 40)
+    scene.wait(5)
+    assert scene.faults() == [BLOCKED]
+    assert summaries(scene.wait(20 * MINUTE)) == [{"Began": [BLOCKED]}]
+    scene.warn(run, "Pulling")
+    assert scene.entries() == ()
+
+
+def test_large_image_after_four_late_volumes_is_silent():
+    scene = PodScene()
+    run = scene.trigger()
+    assert not any(fail_mounts(scene, run, MOUNT_PAUSES[:5], volumes=4))
+    scene.wait(16)
+    scene.warn(run, "Pulling")
+    assert_silent(scene, 12 * MINUTE)
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize(
+    "begin",
+    [
+        lambda scene, run: scene.warn(run, "FailedAttachVolume", "Multi-Attach error"),
+        lambda scene, run: scene.warn(run, "FailedCreatePodSandBox", "no free address"),
+        lambda scene, run: scene.warn(run, "FailedMount", "Unable to attach or mount volumes: timed out"),
+        lambda scene, run: scene.show(run, SLOW_WEBHOOK),
+    ],
+    ids=["disk", "sandbox", "mount", "webhook"],
+)
+def test_obstacle_that_often_passes_is_a_fault_after_ten_minutes(begin):
+    scene = PodScene()
+    begin(scene, scene.trigger())
+    assert_silent(scene, 10 * MINUTE - 5)
+    assert summaries(scene.wait(20)) == [{"Began": [BLOCKED]}]
+    assert scene.faults() == [BLOCKED]
+
+
+def test_brief_error_after_a_long_wait_for_a_disk_is_silent():
+    scene = PodScene()
+    run = scene.warn(scene.trigger(), "FailedAttachVolume", "Multi-Attach error")
+    assert_silent(scene, 7 * MINUTE)
+    scene.show(run, NO_SECRET)
+    assert_silent(scene, 55)
+
+
+@pytest.mark.parametrize(
+    "status", [UNKNOWN_REFUSAL, UNKNOWN_ERROR, unschedulable('persistentvolumeclaim "a" not found')]
+)
+def test_any_obstacle_is_a_fault_after_a_minute(status):
+    scene = PodScene()
+    scene.show(scene.trigger(), status)
+    assert_silent(scene, 55)
+    scene.wait(5)
+    assert scene.faults() == [BLOCKED]
 
 
 def test_overlapping_runs_that_each_wait_briefly_do_not_add_up():
@@ -171,7 +242,12 @@ def test_cancellation_closes_the_fault_with_the_command_for_its_work():
     assert ended.data["Ended"][0]["Remedy"].startswith("slimjobs retry dump/")
 
 
-@pytest.mark.parametrize(("status", "is_public"), [(NO_SECRET, False), (DENIED, False), (TOO_LARGE, True)])
+MUTATED = refused("policy 'defaults' with binding 'all' denied request: no such key: team")
+
+
+@pytest.mark.parametrize(
+    ("status", "is_public"), [(NO_SECRET, False), (DENIED, False), (MUTATED, False), (TOO_LARGE, True)]
+)
 def test_message_is_shown_to_those_who_may_read_it(status, is_public):
     scene = PodScene()
     scene.show(scene.trigger(), status)
@@ -201,6 +277,12 @@ ARGUMENTS = Overrides(args=("a",))
         (Overrides(resources=Resources()), TOO_LARGE, Visibility.PUBLIC, [BLOCKED]),
         (Overrides(priority=-1), DENIED, Visibility.PUBLIC, [BLOCKED]),
         (ARGUMENTS, DENIED, Visibility.PUBLIC, []),
+        (ARGUMENTS, UNKNOWN_REFUSAL, Visibility.PUBLIC, []),
+        (ARGUMENTS, UNKNOWN_ERROR, Visibility.PUBLIC, []),
+        (Overrides(), UNKNOWN_ERROR, Visibility.PUBLIC, [BLOCKED]),
+        (RESOURCES, ABOVE_QUOTA, Visibility.PUBLIC, []),
+        (ARGUMENTS, ABOVE_QUOTA, Visibility.PUBLIC, [BLOCKED]),
+        (ARGUMENTS, ROOT_IMAGE, Visibility.PUBLIC, [BLOCKED]),
         (ARGUMENTS, NO_SECRET, Visibility.PUBLIC, [BLOCKED]),
         (ARGUMENTS, TOO_LARGE, Visibility.PUBLIC, [BLOCKED]),
         (Overrides(), DENIED, Visibility.PUBLIC, [BLOCKED]),

@@ -26,6 +26,8 @@ from slimjobs.projections.state import Run, State
 MAX_GAP_MS: Final = 60_000
 """An obstacle that returns within this time has not been removed. A pod may take 30 s to give way to the next."""
 
+_ANY_INPUT_MAY_CAUSE: Final = ObstacleKind.POLICY, ObstacleKind.REFUSED, ObstacleKind.SETUP
+
 
 class BlockedRun(NamedTuple):
     """Times are Unix ms."""
@@ -41,6 +43,10 @@ class BlockedRun(NamedTuple):
 
     def is_recent(self, now_ms: int) -> bool:
         return self.gone_at is None or now_ms - self.gone_at <= MAX_GAP_MS
+
+    def leads_to(self, obstacle: Obstacle, now_ms: int) -> bool:
+        """Whether its time counts for this later obstacle. A wait for a disk must not make a brief error a fault."""
+        return self.is_recent(now_ms) and (obstacle.kind.often_passes or not self.obstacle.kind.often_passes)
 
 
 class ObstacleTimes:
@@ -64,8 +70,7 @@ class ObstacleTimes:
         elif active is None or active.stop is not None:
             if known is not None and known.is_recent(now_ms):
                 self._note_end(known, now_ms)
-        elif observed is not None and observed.obstacle is not None:
-            obstacle = observed.obstacle
+        elif observed is not None and (obstacle := observed.obstacle) and obstacle.kind is not ObstacleKind.NO_ROOM:
             if not _may_be_strangers_doing(state, active, obstacle.kind):
                 self._by_run[run] = self._timed(state, active, obstacle, known, now_ms)
         elif known is not None:  # a pod also loses its reason when it is deleted at its deadline
@@ -76,7 +81,7 @@ class ObstacleTimes:
         return (each for each in self._by_run.values() if each.gone_at is None or now_ms < each.gone_at)
 
     def _timed(self, state: State, run: Run, obstacle: Obstacle, known: BlockedRun | None, now_ms: int) -> BlockedRun:
-        if known is not None and known.is_recent(now_ms):
+        if known is not None and known.leads_to(obstacle, now_ms):
             return known._replace(obstacle=obstacle, gone_at=obstacle.expires_at_ms)
         own_since = now_ms
         # An unconfirmed time may be from before a long pull. It only carries a reported fault over an election.
@@ -84,7 +89,7 @@ class ObstacleTimes:
         if is_inherited or obstacle.confirmed_at_ms is not None:
             own_since = min(now_ms, max(obstacle.since_ms, run.admitted_at))
         ended = self._ended_by_job.get(run.job)
-        since = min(own_since, ended.since) if ended is not None and ended.is_recent(now_ms) else own_since
+        since = min(own_since, ended.since) if ended is not None and ended.leads_to(obstacle, now_ms) else own_since
         return BlockedRun(run.run, run.job, obstacle, since, own_since, obstacle.expires_at_ms)
 
     def _note_start(self, job: str) -> None:
@@ -113,10 +118,12 @@ def _may_be_strangers_doing(state: State, run: Run, kind: ObstacleKind) -> bool:
     match kind:
         case ObstacleKind.SECRET | ObstacleKind.CONFIG_MAP:
             return any(reference_of(variable) for each in inputs for variable in each.environments or ())
-        case ObstacleKind.LIMIT_RANGE | ObstacleKind.MISSING_RESOURCES:
-            return any(each.resources is not None for each in inputs)
+        case ObstacleKind.LIMIT_RANGE | ObstacleKind.MISSING_RESOURCES | ObstacleKind.QUOTA | ObstacleKind.SANDBOX:
+            return any(each.resources is not None for each in inputs)  # a sandbox fails with too little memory
+        case ObstacleKind.ROOT_USER:
+            return any(each.image for each in inputs)
         case _:
-            return kind is ObstacleKind.POLICY and any(inputs)  # it may object to any part of the pod
+            return kind in _ANY_INPUT_MAY_CAUSE and any(inputs)
 
 
 def _may_be_external(state: State, run: Run) -> bool:

@@ -23,7 +23,7 @@ Begin with `listing`, which builds the response for one caller from two parts:
 - `state_entries` has the entries that follow from the state. It collects them from `failures`, `schedules`, `queues`
   and `late_work`, each as an `item`, whose text is written only if it is shown. `remedies` has their commands.
 - `service` has the problems and the `findings`, including those of `stuck_runs`, `hooks` and `unreachable_members`.
-  `blocked_runs` has those of runs that cannot start, and `outdated_runs` their remedy.
+  `blocked_runs` has those of runs that cannot start, and `outdated_runs` their remedy after one of the `corrections`.
 
 `missing_work` reads a job's list, and `missing_fault` words it. `shortening` applies the caller's limit. `lasting`
 selects the entries that may be intended, which the alerts send only after a day. `outages` has the notice of an outage,

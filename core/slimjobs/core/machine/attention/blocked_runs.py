@@ -4,12 +4,16 @@
     09:01  it is still missing           the fault `RunBlocked`, with Kubernetes' message
     09:05  it is still missing           webhooks get the fault, with only the kind of obstacle
 
-The run keeps waiting, and starts by itself once the obstacle is gone.
+The run keeps waiting, and starts by itself once the obstacle is gone. An obstacle that often passes gets more time.
+
+A wait for a machine or a quota counts only if the job's needs have changed since the run was accepted. The run may then
+never fit, and keep the corrected job from its slot. That is a notice at once, and later a fault.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 from typing import Final
 
 from msgspec.structs import replace
@@ -26,6 +30,8 @@ from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
 
 FAULT_AFTER_MS: Final = 60_000
+PASSING_FAULT_AFTER_MS: Final = 600_000
+NO_ROOM_FAULT_AFTER_MS: Final = 900_000
 ALERT_AFTER_MS: Final = 300_000
 
 _WORDS: Final = {
@@ -37,6 +43,19 @@ _WORDS: Final = {
     ObstacleKind.LIMIT_RANGE: "a LimitRange refuses its pod",
     ObstacleKind.MISSING_RESOURCES: "a quota demands Resources that it lacks",
     ObstacleKind.SIDECAR: "a sidecar keeps crashing",
+    ObstacleKind.REFUSED: "its pod is refused",
+    ObstacleKind.SETUP: "a container or volume cannot be set up",
+    ObstacleKind.PRIORITY_CLASS: "its PriorityClass is missing",
+    ObstacleKind.RUNTIME_CLASS: "its RuntimeClass is missing",
+    ObstacleKind.CLAIM: "a claim that it refers to is missing",
+    ObstacleKind.HOST_PATH: "a host path is missing or has another type",
+    ObstacleKind.ROOT_USER: "runAsNonRoot forbids its user",
+    ObstacleKind.QUOTA: "it needs more than the whole quota",
+    ObstacleKind.SECURITY_CONSTRAINT: "no security context constraint allows its pod",
+    ObstacleKind.ATTACHMENT: "a volume is not attached or mounted",
+    ObstacleKind.SANDBOX: "its pod gets no sandbox",
+    ObstacleKind.WEBHOOK: "an admission webhook does not respond",
+    ObstacleKind.NO_ROOM: "no machine or quota has room for its old Resources or placement",
 }
 
 
@@ -47,11 +66,12 @@ class BlockedRuns:
         self._supervisor = supervisor
 
     def entries(self, state: State, now_ms: int) -> Iterator[AttentionEntry]:
-        """One fault for each job. `for_viewer` completes it."""
+        """One entry for each job. `for_viewer` completes it."""
         for blocked in self._longest_of_each_job(state, now_ms):
-            if self._is_fault(blocked, now_ms):
+            is_fault = self._is_fault(blocked, now_ms)
+            if is_fault or blocked.obstacle.kind is ObstacleKind.NO_ROOM:
                 observed = self._supervisor.cache.get(blocked.run).job
-                yield replace(_entry(blocked), orchestrator_message=observed.detail if observed else "")
+                yield replace(_entry(blocked, is_fault), orchestrator_message=observed.detail if observed else "")
 
     def for_alerts(self, state: State, now_ms: int) -> Iterator[AttentionEntry]:
         """An entry that is too young to be sent is a notice. That keeps a reported fault open, but begins none.
@@ -59,28 +79,46 @@ class BlockedRuns:
         An alert names no run to cancel, since that run may have started by the time somebody reads it.
         """
         for blocked in self._longest_of_each_job(state, now_ms):
-            if self._is_fault(blocked, now_ms) and now_ms - blocked.since >= ALERT_AFTER_MS:
-                yield replace(_entry(blocked), remedy="slimjobs status")
-            else:
-                yield replace(_entry(blocked), severity=AttentionSeverity.NOTICE)
+            is_due = self._is_fault(blocked, now_ms) and now_ms - blocked.since >= ALERT_AFTER_MS
+            yield replace(_entry(blocked, is_due), remedy="slimjobs status")
 
     def _longest_of_each_job(self, state: State, now_ms: int) -> list[BlockedRun]:
         runs = [each for each in self._supervisor.obstacles.blocked(now_ms) if each.run in state.active]
+        runs += self._outdated_without_room(state)
         runs.sort(key=lambda each: (not self._is_fault(each, now_ms), each.since, state.active[each.run].admission))
         by_job: dict[str, BlockedRun] = {}
         for blocked in runs:
             by_job.setdefault(blocked.job, blocked)
         return list(by_job.values())
 
+    def _outdated_without_room(self, state: State) -> Iterator[BlockedRun]:
+        @cache
+        def has_old_needs(job: str, definition: int) -> bool:
+            from slimjobs.core.machine.attention import corrections  # most nodes never need it
+
+            return corrections.has_changed(state, job, definition, corrections.needs)
+
+        for run in state.active.values():
+            observed = None if run.attempt or run.stop else self._supervisor.cache.get(run.run).job
+            obstacle = None if observed is None else observed.obstacle
+            if obstacle and obstacle.kind is ObstacleKind.NO_ROOM and has_old_needs(run.job, run.definition):
+                yield BlockedRun(run.run, run.job, obstacle, run.admitted_at, run.admitted_at, None)
+
     def _is_fault(self, blocked: BlockedRun, now_ms: int) -> bool:
         """While the watch is down, the run may have started unnoticed. The watch is then a problem of its own."""
         lasted_ms = (blocked.obstacle.confirmed_at_ms or now_ms) - blocked.since
-        return lasted_ms >= FAULT_AFTER_MS and not self._supervisor.cache.watch_error
+        return lasted_ms >= _fault_after_ms(blocked.obstacle.kind) and not self._supervisor.cache.watch_error
+
+
+def _fault_after_ms(kind: ObstacleKind) -> int:
+    if kind is ObstacleKind.NO_ROOM:
+        return NO_ROOM_FAULT_AFTER_MS
+    return PASSING_FAULT_AFTER_MS if kind.often_passes else FAULT_AFTER_MS
 
 
 def for_viewer(state: State, entry: AttentionEntry, viewer: Rights, budget: StepBudget) -> Steps[AttentionEntry]:
-    """A finding with the message and the remedy that this caller may see. Other kinds stay as they are."""
-    if entry.kind != AttentionKind.RUN_BLOCKED:
+    """An entry with the message and the remedy that this caller may see. Other kinds stay as they are."""
+    if entry.kind not in (AttentionKind.RUN_BLOCKED, AttentionKind.IMAGE_NOT_PULLED):
         return entry
     message = entry.orchestrator_message
     if message and redacted(message, viewer) == message:
@@ -99,11 +137,11 @@ def _with_remedy(state: State, entry: AttentionEntry, viewer: Rights, budget: St
     return replace(entry, remedy=advice or entry.remedy)
 
 
-def _entry(blocked: BlockedRun) -> AttentionEntry:
+def _entry(blocked: BlockedRun, is_fault: bool) -> AttentionEntry:
     run = run_id_text(blocked.run)
     return AttentionEntry(
         AttentionKind.RUN_BLOCKED,
-        AttentionSeverity.FAULT,
+        AttentionSeverity.FAULT if is_fault else AttentionSeverity.NOTICE,
         f"unable to start since {utc_offset_seconds(blocked.since)}, because {_WORDS[blocked.obstacle.kind]}",
         f"slimjobs show {blocked.job}/{run}",
         job=blocked.job,

@@ -85,8 +85,6 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
     state = ctx.state
     budget = ctx.budget
     of_service = service_entries(ctx, query.findings, query.rights, node)
-    for position, entry in enumerate(of_service):
-        of_service[position] = yield from for_viewer(state, entry, query.rights, budget)
     yield from budget.spend(len(state.schedules.by_id))  # for the search for problems
     of_state = StateEntries(state, query.rights, ctx.now_ms, kept_since, budget)
     schedules = (each for job in list(state.schedules.by_job) for each in remaining_schedules(state, job))
@@ -98,6 +96,8 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
         *listed,
         *(each for each in of_service if each.job),
     ]
+    for position, entry in enumerate(entries):
+        entries[position] = yield from for_viewer(state, entry, query.rights, budget)
     entries.sort(key=lambda each: (not each.is_fault, each.job, each.kind == AttentionKind.WORK_LATE))
     if query.rights.has_role:
         return [_with_alias(state, each, query.rights) for each in entries]

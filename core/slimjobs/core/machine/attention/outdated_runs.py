@@ -18,11 +18,13 @@ from itertools import islice
 from typing import Final
 
 from slimjobs.core.decide import access
+from slimjobs.core.machine.attention import corrections
 from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.runs.deferral import successors
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.views import RunStatus
 
 MAX_NAMED: Final = 50
 """The limit for queued runs, and again for those that hold a slot."""
@@ -34,22 +36,17 @@ VISITS_PER_RUN: Final = 3
 
 
 def renewal_advice(state: State, blocked: Run, viewer: Rights, budget: StepBudget) -> Steps[str]:
-    """Empty unless the definition of the blocked run has changed."""
-    if not _is_outdated(state, blocked):
+    """Empty unless the definition of the blocked run has changed. A failed pull needs another image."""
+    is_pulling = blocked.status is RunStatus.IMAGE_PULL_BACK_OFF
+    if is_pulling and blocked.run in state.inputs and state.with_input(blocked).overrides.image:
+        return ""  # its retry would have the same image
+    part = corrections.images if is_pulling else corrections.everything
+    if not corrections.has_changed(state, blocked.job, blocked.definition, part):
         return ""
     search = _Search(state, blocked, viewer)
     search.read_holders()
     yield from search.read_queue(budget)
     return search.advice()
-
-
-def _is_outdated(state: State, run: Run) -> bool:
-    """A removed job has no outdated runs, since their retries would run the program of `Default`."""
-    version = state.versions[run.definition]
-    present = state.definition_for(run.job)
-    if present is None or present is version or present.name not in (run.job, version.name):
-        return False
-    return present.definition != version.definition
 
 
 class _Search:

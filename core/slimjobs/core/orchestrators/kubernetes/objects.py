@@ -358,6 +358,12 @@ class InvolvedObject(msgspec.Struct, frozen=True, rename="camel"):
     field_path: str = ""  # such as `spec.containers{main}`
 
 
+class EventMeta(msgspec.Struct, frozen=True, gc=False):
+    """The name of an event stays the same when it is repeated."""
+
+    name: str = ""
+
+
 class WarningEvent(WithMessage, frozen=True, rename="camel"):
     """An event that says why a pod was not created, does not start, or was stopped. It may have been repeated."""
 
@@ -365,26 +371,14 @@ class WarningEvent(WithMessage, frozen=True, rename="camel"):
     reason: str = ""
     last_timestamp: datetime | None = None
     first_timestamp: datetime | None = None
+    count: int = 1
+    metadata: EventMeta = EventMeta()
 
 
 FAILED_CREATE_EVENTS: Final = "involvedObject.kind=Job,reason=FailedCreate"
 """Selects events of Jobs (kubernetes, pkg/controller, FailedCreatePodReason)."""
 
-FAILED_MOUNT: Final = "FailedMount"
-"""The reason of an event about a pod whose volumes cannot be mounted: their source is missing, or their disk is
-attached elsewhere (kubernetes, pkg/kubelet/events, FailedMountVolume). The pod's status does not show this.
-"""
-
-_FREQUENT_REASONS: Final = (
-    "Scheduled",
-    "FailedScheduling",
-    "Pulling",
-    "Pulled",
-    "Created",
-    "Started",
-    "Unhealthy",
-    "BackOff",
-)
+_FREQUENT_REASONS: Final = "Scheduled", "FailedScheduling", "Pulled", "Created", "Started", "Unhealthy", "BackOff"
 
 POD_EVENTS: Final = ",".join(["involvedObject.kind=Pod", *(f"reason!={each}" for each in _FREQUENT_REASONS)])
 """Selects the events of pods. A selector cannot list the wanted reasons, so it excludes frequent unwanted ones."""

@@ -14,6 +14,7 @@ from slimjobs.deploy.cli.arguments.filters import (
     TIMES,
     HistoryFilter,
     RunOptions,
+    job_and_schedule,
     period_options,
     run_filter,
     run_options,
@@ -22,7 +23,7 @@ from slimjobs.deploy.cli.arguments.options import LogLocation, combine_options, 
 from slimjobs.deploy.cli.client import Row, print_warning
 from slimjobs.deploy.cli.printing.csv_stream import print_csv
 from slimjobs.deploy.cli.printing.json_stream import print_array
-from slimjobs.deploy.cli.printing.run_text import actor_text, input_text, reason_text, run_notes, status_text
+from slimjobs.deploy.cli.printing.run_text import actor_text, input_text, reason_text, run_notes, start_ms, status_text
 from slimjobs.deploy.cli.printing.summary import are_streams_merged, print_summary, quiet_option
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.cli.reports.after_failure import print_failures
@@ -141,11 +142,13 @@ def history(
 @click.command(epilog=EPILOG)
 @click.argument("job", required=False)
 @click.option("--kind", type=click.Choice(CHANGE_KINDS, case_sensitive=False), help="Only changes of this kind.")
+@click.option("--schedule", metavar="[NAME/]ID", help="Only changes of this schedule. An alias needs the job.")
 @_listing_options
 def changes(
     *,
     job: str | None,
     kind: str | None,
+    schedule: str | None,
     since: int | None,
     until: int | None,
     caller: str | None,
@@ -168,7 +171,8 @@ def changes(
         else:
             _print_blocks(map(change_lines, rows), "no changes found")
 
-    where = HistoryFilter(job, since, until, caller, kind=kind).checked()
+    job, schedule = job_and_schedule(job, schedule)
+    where = HistoryFilter(job, since, until, caller, schedule=schedule, kind=kind).checked()
     _print_listing(
         url,
         directory,
@@ -179,7 +183,7 @@ def changes(
         as_csv=as_csv,
         as_json=as_json,
         quiet=quiet,
-        hides_drops=job is None and kind is None,
+        hides_drops=(job, kind, schedule) == (None, None, None),
     )
 
 
@@ -270,7 +274,7 @@ def _print_blocks(blocks: Iterable[list[str]], nothing: str) -> None:
 
 
 def _run_columns(run: Row) -> tuple[str, ...]:
-    queued, started, ended = run["InQueueTimestamp"], run["StartTimestamp"], run["FinishTimestamp"]
+    queued, started, ended = run["InQueueTimestamp"], start_ms(run), run["FinishTimestamp"]
     return (
         f"{run['Job']}/{run['Id']}",
         status_text(run),

@@ -17,6 +17,12 @@ def status_text(run: Row) -> str:
     return "Cancelled" if (run["Status"], run.get("Reason")) == ("Failed", "Cancelled") else str(run["Status"])
 
 
+def start_ms(run: Row) -> int:
+    """`StartTimestamp`, or -1 for a run that has only held a slot. A group makes no attempts."""
+    has_started = run["Attempts"] or "Progress" in run or run["Status"] == "Succeeded"
+    return int(run["StartTimestamp"]) if has_started else -1
+
+
 def reason_text(run: Row) -> str:
     """The cell of a table, as far as it adds to `status_text`: the API's name, and the cause of a failure in words."""
     reason: str = run["Reason"]

@@ -19,6 +19,7 @@ from slimjobs.deploy.cli.printing.run_text import (
     failure_words,
     input_text,
     run_notes,
+    start_ms,
     status_text,
 )
 from slimjobs.deploy.cli.printing.tables import duration_text, local_time, truncate
@@ -98,7 +99,7 @@ def _with_listed(source: HistorySource, runs: Iterator[Row], tail: int) -> Itera
 
 
 def _facts(run: Row, detail: Row) -> list[str]:
-    ran = duration_between(run["StartTimestamp"], run["FinishTimestamp"])
+    ran = duration_between(start_ms(run), run["FinishTimestamp"])
     ended = local_time(run["FinishTimestamp"], dated=True)
     fields = {
         "reason": failure_words(JobRun(detail)),

@@ -41,7 +41,7 @@ def print_runs(name: str, rows: Iterable[Row], selection: str = "") -> bool:
 
 def _columns(row: Row) -> tuple[str, ...]:
     position = str(row["PositionInQueue"]) if row["PositionInQueue"] > 0 else ""
-    times = (row["InQueueTimestamp"], row["StartTimestamp"], row["FinishTimestamp"])
+    times = (row["InQueueTimestamp"], run_text.start_ms(row), row["FinishTimestamp"])
     attempts = str(row["Attempts"] or "")
     return (
         row["Id"],

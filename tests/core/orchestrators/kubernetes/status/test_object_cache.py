@@ -7,10 +7,19 @@ from typing import Final
 
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import Update as News
-from slimjobs.core.orchestrators.kubernetes.status.obstacles import failed_mount
 from slimjobs.core.orchestrators.kubernetes.status.summaries import JobSummary, PodSummary
 from slimjobs.core.ports import Changed, ObservedAttempt, ObservedJob, Phase, Unobserved, Vanished
-from tests.core.orchestrators.kubernetes.support.objects import UID, condition, container, ended, job, ms, pod, running
+from tests.core.orchestrators.kubernetes.support.objects import (
+    UID,
+    condition,
+    container,
+    ended,
+    event,
+    job,
+    ms,
+    pod,
+    running,
+)
 
 PENDING: Final = pod()
 RUNS: Final = pod("Running", container(running(5)))
@@ -90,14 +99,14 @@ def test_attempts_continue_until_the_job_fails() -> None:
 def test_blocked_reason_lasts_until_the_pod_changes() -> None:
     cache = cache_of([job(active=1)], [PENDING])
     mounts = 'secret "s" not found'
-    event = failed_mount(mounts, NOW, NOW)
-    reported = cache.on_pod_blocked("pod-1", event)
+    failure = event("FailedMount", mounts)
+    reported = cache.on_setup_event(failure, NOW, NOW)
     assert isinstance(reported, Changed)
     assert (reported.job.phase, reported.job.detail) == (Phase.PENDING, mounts)
-    assert cache.on_pod_blocked("another", event) is None
+    assert cache.on_setup_event(event("FailedMount", mounts, about="another"), NOW, NOW) is None
     assert cache.put_pod(PENDING) is None
     assert changed(cache.put_pod(RUNS))[0] is Phase.RUNNING
-    assert cache.on_pod_blocked("pod-1", event) is None, "it has started"
+    assert cache.on_setup_event(failure, NOW, NOW) is None, "it has started"
     failed = cache.put_pod(FAILED)
     assert isinstance(failed, Changed)
     assert failed.job.reason == "BackOff"

@@ -5,13 +5,14 @@ import pytest
 
 from slimjobs.core.orchestrators.kubernetes.objects import PodObject
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
-from slimjobs.core.orchestrators.kubernetes.status.obstacles import failed_mount, refused_pod
+from slimjobs.core.orchestrators.kubernetes.status.obstacles import kind_of_failed_mount, kind_of_refusal
 from slimjobs.core.orchestrators.kubernetes.status.phases import summarize_pod
 from tests.core.orchestrators.kubernetes.support.objects import (
     UID,
     condition,
     container,
     ended,
+    event,
     job,
     ms,
     pod,
@@ -46,38 +47,108 @@ def cache_with(*pods):
         ("configmap references non-existent config key: k", "ConfigMap"),
         ("couldn't find key k in Secret x/has", "Secret"),
         ("couldn't find key k in ConfigMap x/has", "ConfigMap"),
-        ("failed to sync secret cache: timed out waiting for the condition", None),
-        ("Unable to attach or mount volumes: unmounted volumes=[secret]", None),
+        ('MountVolume.SetUp failed for volume "v" : hostPath type check failed: /a is not a directory', "HostPath"),
+        ('container has runAsNonRoot and image will run as root (pod: "p", container: c)', "RootUser"),
+        ("failed to sync secret cache: timed out waiting for the condition", "Setup"),
     ],
 )
-def test_only_something_missing_is_an_obstacle_of_a_pod(message, kind):
-    assert kind_of(failed_mount(message, 0, 0).status) == kind
+def test_text_chooses_the_kind_of_a_pods_obstacle(message, kind):
+    assert kind_of_failed_mount(message) == kind
     assert kind_of(pod("Pending", container(waiting("CreateContainerConfigError", message))).status) == kind
 
 
 @pytest.mark.parametrize(
     ("message", "kind"),
     [
-        ('admission webhook "a" denied the request: the argument serviceaccount "x" not found', "Policy"),
-        ('admission webhook "a" denied the request: exceeded quota: team', None),
-        ('Internal error occurred: failed calling webhook "a": context deadline exceeded', None),
-        ('pods "x" is forbidden: status unknown for quota: team, resources: pods', None),
+        ("Unable to attach or mount volumes: unmounted volumes=[secret]", "Attachment"),
+        ('Unable to attach or mount volumes: persistentvolumeclaims "a" not found', "Claim"),
+        ("MountVolume.MountDevice failed: driver name a not found in the list of registered CSI drivers", "Attachment"),
+        ("volume uses the ReadWriteOncePod access mode and is already in use by another pod", "Attachment"),
     ],
 )
-def test_refusal_that_may_pass_is_no_obstacle(message, kind):
-    assert kind_of(refused_pod(f"Error creating: {message}", 0, None).status) == kind
+def test_busy_or_new_volume_often_passes(message, kind):
+    assert kind_of_failed_mount(message) == kind
+
+
+@pytest.mark.parametrize("reason", ["ContainerCreating", "PodInitializing", "ErrImagePull", "CrashLoopBackOff"])
+def test_container_that_only_waits_has_no_obstacle(reason):
+    assert pod("Pending", container(waiting(reason, "text"))).status.obstacle is None
+
+
+QUOTA = "exceeded quota: q, requested: pods=1,requests.memory={}, used: pods=9,requests.memory=1Gi, limited: {}"
+
+
+@pytest.mark.parametrize(
+    ("message", "kind"),
+    [
+        ('admission webhook "a" denied the request: the argument serviceaccount "x" not found', "Policy"),
+        ("ValidatingAdmissionPolicy 'a' with binding 'b' denied request: no", "Policy"),
+        ("policy 'defaults' with binding 'all' denied request: no such key: team", "Policy"),
+        ('admission webhook "a" denied the request: exceeded quota: team', "NoRoom"),
+        (QUOTA.format("4096Mi", "pods=9,requests.memory=4Gi"), "NoRoom"),
+        (QUOTA.format("4097Mi", "pods=9,requests.memory=4Gi"), "Quota"),
+        (QUOTA.format("1", "pods=0,requests.memory=4Gi"), "Quota"),
+        (QUOTA.format("1", "pods=many"), "NoRoom"),
+        ('pods "x" is forbidden: status unknown for quota: team, resources: pods', "NoRoom"),
+        ('Internal error occurred: failed calling webhook "a": context deadline exceeded', "Webhook"),
+        ("unable to validate against any security context constraint: [provider restricted-v2]", "SecurityConstraint"),
+        ('pods "x" is forbidden: insufficient quota to consume: requests.cpu', "Refused"),
+    ],
+)
+def test_text_chooses_the_kind_of_a_refusal(message, kind):
+    assert kind_of_refusal(f"Error creating: {message}") == kind
+
+
+def apply(cache, warning, at):
+    return cache.on_setup_event(warning, ms(at), ms(at))
 
 
 def test_failed_mount_has_the_reason_that_releases_write_into_a_failure():
-    assert failed_mount("the disk is in use", 0, 0).status.reason == "FailedCreate"
+    cache = cache_with(pod("Pending", CREATING))
+    assert apply(cache, event("FailedMount", "the disk is in use"), 0).job.reason == "FailedCreate"
 
 
 def test_busy_volume_neither_hides_nor_prolongs_a_missing_secret():
     cache = cache_with(pod("Pending", CREATING))
-    assert cache.on_pod_blocked("pod-1", failed_mount('secret "db" not found', ms(0), ms(16))).job.obstacle
-    assert cache.on_pod_blocked("pod-1", failed_mount("the disk is in use", ms(0), ms(60))) is None
-    assert cache.expire_event(UID, ms(61)) is None
-    assert cache.expire_event(UID, ms(62)).job.detail == ""
+    assert apply(cache, event("FailedMount", 'secret "db" not found'), 16).job.obstacle.kind == "Secret"
+    assert apply(cache, event("FailedAttachVolume", "the disk is in use"), 60) is None
+    assert cache.expire_events(UID, ms(61)) is None
+    assert cache.expire_events(UID, ms(62)).job.detail == "the disk is in use"
+    assert cache.with_expiring_events() == []
+
+
+def test_old_warnings_hold_if_the_kubelet_could_not_repeat_them():
+    cache = cache_with(pod("Pending", CREATING))
+    warnings = [event("FailedMount", f'secret "s{each}" not found', count=6) for each in range(4)]
+    changes = [cache.on_setup_event(each, ms(16), ms(300)) for each in warnings]
+    assert changes[:3] == [None] * 3
+    assert changes[3].job.obstacle.expires_at_ms is None
+
+
+def test_lifted_gate_is_no_reason_to_wait():
+    assert pod(conditions=[condition("PodScheduled", "SchedulingGated", "blocked", "False")]).status.detail == ""
+
+
+def test_event_that_overtakes_the_scheduling_of_its_pod_is_kept():
+    cache = cache_with(pod(conditions=[condition("PodScheduled", "Unschedulable", "no machine", "False")]))
+    apply(cache, event("FailedAttachVolume", "the disk is in use"), 0)
+    assert cache.put_pod(pod("Pending", CREATING)).job.detail == "the disk is in use"
+
+
+@pytest.mark.parametrize(
+    "progress",
+    [
+        lambda cache: apply(cache, event("Pulling"), 9),
+        lambda cache: cache.put_pod(pod("Pending", CREATING, conditions=[condition("PodReadyToStartContainers")])),
+        lambda cache: cache.put_pod(pod("Pending", CREATING, initContainerStatuses=[container(ended(), name="a")])),
+    ],
+)
+def test_progress_ends_a_warning(progress):
+    cache = cache_with(pod("Pending", CREATING))
+    apply(cache, event("FailedAttachVolume", "the disk is in use"), 0)
+    assert apply(cache, event("FailedCreatePodSandBox", "no address"), 5).job.detail == "no address"
+    job = progress(cache).job
+    assert (job.detail, job.obstacle) == ("", None)
 
 
 def with_sidecar(state, last=None, restarts=2, *, started=False, main=CREATING, **more):

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
+from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject, WarningEvent
 from slimjobs.core.orchestrators.kubernetes.status.phases import summarize_job, summarize_pod
 from slimjobs.core.orchestrators.kubernetes.status.summaries import JobSummary, PodSummary
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
@@ -163,3 +163,8 @@ def status(reason: str, message: str, name: str = NAME, *fields: str) -> bytes:
     return msgspec.json.encode(
         {"kind": "Status", "status": "Failure", "reason": reason, "message": message, "details": details}
     )
+
+
+def event(reason: str, message: str = "", first: float = 0, count: int = 1, about: str = "pod-1") -> WarningEvent:
+    written = {"involvedObject": {"uid": about}, "reason": reason, "message": message, "firstTimestamp": at(first)}
+    return msgspec.convert({**written, "count": count, "metadata": {"name": message}}, WarningEvent)

@@ -20,9 +20,10 @@ from slimjobs.core.orchestrators.kubernetes.api_server import watch
 from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, NoResponse
 from slimjobs.core.orchestrators.kubernetes.api_server.pump import Send
 from slimjobs.core.orchestrators.kubernetes.objects import WarningEvent
-from slimjobs.core.orchestrators.kubernetes.status import obstacles, stop_warnings
+from slimjobs.core.orchestrators.kubernetes.status import stop_warnings
 from slimjobs.core.orchestrators.kubernetes.status.attempts import ms
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
+from slimjobs.core.orchestrators.kubernetes.status.wait_events import PULLING, SETUP_REASONS
 from slimjobs.core.ports import Changed
 
 RETRY_SECONDS: Final = 60.0
@@ -52,7 +53,7 @@ class EventWatches:
         """Watch until cancelled."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._watch, objects.FAILED_CREATE_EVENTS, lambda event: event)
-            nursery.start_soon(self._watch, objects.POD_EVENTS, _relevant_to_a_pod)
+            nursery.start_soon(self._watch, objects.POD_EVENTS, self._relevant_to_a_pod)
             nursery.start_soon(self._expire)
 
     async def _expire(self) -> None:
@@ -62,7 +63,7 @@ class EventWatches:
                 self._mount_failed = trio.Event()
                 await self._mount_failed.wait()
             for uid in uids:
-                if (changed := self._cache.expire_event(uid, _now_ms())) is not None:
+                if (changed := self._cache.expire_events(uid, _now_ms())) is not None:
                     await self._send(changed)
             await trio.sleep(EXPIRY_CHECK_SECONDS)
 
@@ -77,7 +78,7 @@ class EventWatches:
                         logged = detail
                         await trio.sleep(RETRY_SECONDS)
                     case watch.FullList():
-                        await self._apply(*sorted(change.items, key=_last_ms))
+                        await self._apply(*sorted(change.items, key=_order))
                     case watch.Put(event):
                         await self._apply(event)
                 del change  # may be a whole list: freed before waiting
@@ -86,17 +87,21 @@ class EventWatches:
         for event in events:
             uid = event.involved_object.uid
             at_ms = _last_ms(event)
-            first_ms = ms(event.first_timestamp) or at_ms
-            if event.reason == objects.FAILED_MOUNT:
-                failure = obstacles.failed_mount(event.message, first_ms, at_ms)
-                changed = None if failure.has_expired(_now_ms()) else self._cache.on_pod_blocked(uid, failure)
+            if event.reason in SETUP_REASONS:
+                changed = self._cache.on_setup_event(event, at_ms, _now_ms())
                 self._mount_failed.set()
             elif stop_warnings.reports_stop(event):
                 changed = await self._apply_stop(event, at_ms)
             else:
-                changed = self._cache.on_pod_rejected(uid, event.message, first_ms, at_ms)
+                changed = self._cache.on_pod_rejected(uid, event.message, ms(event.first_timestamp) or at_ms, at_ms)
             if changed is not None:
                 await self._send(changed)
+
+    def _relevant_to_a_pod(self, event: WarningEvent) -> WarningEvent | None:
+        if event.reason == PULLING:  # a list may have thousands of these
+            return event if self._cache.setting_up(event.involved_object.uid) else None
+        is_stop = stop_warnings.reports_stop(event) and _OF_A_RUN in event.involved_object.name
+        return event if is_stop or event.reason in SETUP_REASONS else None
 
     # The cache forgets the pods of a Job that has ended. Stops are rare, so the pod is read again.
     async def _apply_stop(self, event: WarningEvent, at_ms: int) -> Changed | None:
@@ -126,6 +131,6 @@ def _now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def _relevant_to_a_pod(event: WarningEvent) -> WarningEvent | None:
-    is_stop = stop_warnings.reports_stop(event) and _OF_A_RUN in event.involved_object.name
-    return event if is_stop or event.reason == objects.FAILED_MOUNT else None
+def _order(event: WarningEvent) -> tuple[int, bool]:
+    """Times are whole seconds, and a pull comes after the warnings of its second."""
+    return _last_ms(event), event.reason == PULLING

@@ -13,12 +13,14 @@ from collections.abc import Iterable
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.status import interruptions, obstacles
+from slimjobs.core.orchestrators.kubernetes.objects import WarningEvent
+from slimjobs.core.orchestrators.kubernetes.status import interruptions
 from slimjobs.core.orchestrators.kubernetes.status.duplicates import NO_DUPLICATES, Duplicates
 from slimjobs.core.orchestrators.kubernetes.status.numbering import AttemptLookup, AttemptStarts, without_log
 from slimjobs.core.orchestrators.kubernetes.status.phases import FINAL, observed, removed
 from slimjobs.core.orchestrators.kubernetes.status.stop_warnings import with_stop
-from slimjobs.core.orchestrators.kubernetes.status.summaries import PENDING, JobSummary, PodSummary
+from slimjobs.core.orchestrators.kubernetes.status.summaries import JobSummary, PodSummary
+from slimjobs.core.orchestrators.kubernetes.status.wait_events import WaitEvents
 from slimjobs.core.ports import Changed, Listed, ObservedJob, Phase, PodState, Unobserved, Vanished
 from slimjobs.core.redaction import NEVER_STARTED
 
@@ -32,9 +34,9 @@ class _LiveObject(msgspec.Struct):
     """An object whose end is not certain yet, or of which something runs.
 
     `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `starts` are the
-    attempts that the log had then. `blocked_reason` is why no pod is created, or why the latest does not start, if that
-    was reported since a pod last changed. `unlisted` is how many of its pods were gone at the last list.
-    `stops` are the warnings that follow from events, each with the time of its latest.
+    attempts that the log had then. `waits` say why no pod is created, or why the latest is not set up. `unlisted` is
+    how many of its pods were gone at the last list. `stops` are the warnings that follow from events, each with the
+    time of its latest.
     """
 
     job: JobSummary | None = None
@@ -42,7 +44,7 @@ class _LiveObject(msgspec.Struct):
     pods: dict[str, PodSummary] = {}
     lost: int | None = None
     starts: AttemptStarts = {}
-    blocked_reason: obstacles.WaitEvent | None = None
+    waits: WaitEvents | None = None
     reported: ObservedJob | None = None
     unlisted: int = 0
     duplicates: Duplicates = NO_DUPLICATES
@@ -237,8 +239,8 @@ class ObjectCache:
             return None
         live = self._live.setdefault(uid, _LiveObject())
         before = live.pods.get(pod.uid)
-        if before is None or (before.terminated, before.status) != (pod.terminated, pod.status):
-            live.blocked_reason = None
+        if before is None or (before.terminated, before.is_set_up) != (pod.terminated, pod.is_set_up):
+            live.waits = None
         if before is not None:
             ending, others = map(interruptions.combined, (before.ending, before.others), (pod.ending, pod.others))
             has_exited_first = pod.has_exited_first
@@ -255,7 +257,8 @@ class ObjectCache:
             return None
         if any(pod.attempts.created_at_ms > at_ms for pod in live.pods.values()):
             return None
-        live.blocked_reason = obstacles.refused_pod(reason, first_ms, live.blocked_reason)
+        live.waits = live.waits or WaitEvents()
+        live.waits.on_refusal(reason, first_ms)
         return self._report(uid, live)
 
     def on_pod_stopped(self, uid: str, warning: str, at_ms: int) -> Changed | None:
@@ -268,27 +271,32 @@ class ObjectCache:
         live.stops[warning] = max(at_ms, live.stops.get(warning, at_ms))
         return self._report(uid, live)
 
-    def on_pod_blocked(self, pod: str, event: obstacles.WaitEvent) -> Changed | None:
-        """A volume of the pod with this uid is not mounted. Another volume that is only busy hides no obstacle."""
+    def setting_up(self, pod: str) -> str | None:
+        """The uid of the object that has the pod with this uid, if that pod may still lack a volume or its sandbox."""
         for uid, live in self._live.items():
-            if pod in live.pods and not live.pods[pod].terminated and live.pods[pod].status is PENDING:
-                before = live.blocked_reason
-                if before is None or before.status.obstacle is None or event.status.obstacle is not None:
-                    live.blocked_reason = event
-                return self._report(uid, live)
+            if pod in live.pods:
+                return None if live.pods[pod].terminated or live.pods[pod].is_set_up else uid
         return None
 
-    def with_expiring_events(self) -> list[str]:
-        """The uids of the objects whose event holds only while it is repeated."""
-        events = ((uid, live.blocked_reason) for uid, live in self._live.items())
-        return [uid for uid, event in events if event is not None and event.expires_at_ms is not None]
-
-    def expire_event(self, uid: str, now_ms: int) -> Changed | None:
-        """Forget the object's event if it has not been repeated in time."""
-        live = self._live.get(uid)
-        if live is None or live.blocked_reason is None or not live.blocked_reason.has_expired(now_ms):
+    def on_setup_event(self, event: WarningEvent, at_ms: int, now_ms: int) -> Changed | None:
+        """A pod's volume or sandbox is not set up, or its image is being pulled."""
+        if (uid := self.setting_up(event.involved_object.uid)) is None:
             return None
-        live.blocked_reason = None
+        live = self._live[uid]
+        live.waits = live.waits or WaitEvents()
+        live.waits.on_setup_event(event, at_ms)
+        return self.expire_events(uid, now_ms)
+
+    def with_expiring_events(self) -> list[str]:
+        """The uids of the objects with an event that holds only while it is repeated."""
+        return [uid for uid, live in self._live.items() if live.waits is not None and live.waits.may_expire]
+
+    def expire_events(self, uid: str, now_ms: int) -> Changed | None:
+        """Forget the object's events that have not been repeated in time, and report what remains."""
+        live = self._live.get(uid)
+        if live is None or live.waits is None:
+            return None
+        live.waits.expire(now_ms)
         return self._report(uid, live)
 
     def remove_pod(self, pod: PodSummary, now_ms: int) -> Update:
@@ -320,7 +328,7 @@ class ObjectCache:
             return None
         pods = list(live.pods.values())
         live.duplicates = live.duplicates.updated(pods)
-        blocked = None if live.blocked_reason is None else live.blocked_reason.status
+        blocked = None if live.waits is None else live.waits.status
         state = observed(live.reportable_job, pods, live.lost or 0, blocked, live.starts, live.duplicates)
         state = live.with_cause_of_timeout(state)
         if before is not None and before.phase in FINAL:

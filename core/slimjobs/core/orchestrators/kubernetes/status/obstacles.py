@@ -1,18 +1,22 @@
-"""Tells an *obstacle*, which somebody must remove, from a wait that can end by itself. Pure.
+"""Says what keeps a pod from starting, from Kubernetes' messages. Pure.
 
-    secret "db" not found                                   an obstacle
-    pods "x" is forbidden: failed quota: q: must specify    an obstacle: no amount of room would help
-    pods "x" is forbidden: exceeded quota: q                a wait
+A pod that is refused, or whose container or volume cannot be set up, has an *obstacle*. Kubernetes gives the cause only
+as text. The patterns here find the waits that can end by themselves, and otherwise only choose the wording:
 
-Kubernetes gives these causes only as text. A text that is not known here counts as a wait, so it raises no false alarm.
+    pods "x" is forbidden: exceeded quota: q, ...      a wait for room, if the quota as a whole is large enough
+    failed calling webhook "a"                         an obstacle that often passes
+    secret "db" not found                              an obstacle with a name
+    any other text                                     an obstacle without one
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Final, NamedTuple
+from contextlib import suppress
+from typing import Final
 
+from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.orchestrators.kubernetes.status.attempts import main_container, ms
 from slimjobs.core.orchestrators.kubernetes.status.summaries import PhaseStatus
@@ -22,25 +26,38 @@ from slimjobs.core.retries import describe_attempt
 MARGIN_MS: Final = 30_000
 """How late a repetition may be, for a busy kubelet and for clocks that differ."""
 
-MAX_MOUNT_PAUSE_MS: Final = 122_000 + 300_000
-"""The kubelet tries a mount at least every 122 s. After 25 warnings about a pod, it sends only one in five minutes."""
+NO_ROOM: Final = Obstacle(ObstacleKind.NO_ROOM, 0)
 
-_EVENT_REASON: Final = "FailedCreate"
-"""Also for a failed mount, since releases have this word in the failure of a missed start deadline."""
+_Patterns = Mapping[ObstacleKind, str]
+"""The first match counts, since a policy's message may quote anything."""
 
-_Patterns = Mapping[ObstacleKind | None, str]
+_MISSING_CLAIM: Final = r'claims? "[^"]*" (?:not found|is being deleted)|could not find ResourceClaim'
 
-_MISSING: Final[_Patterns] = {  # kubernetes: pkg/kubelet/kubelet_pods.go, and pkg/volume/{secret,configmap,projected}
+_NOT_SET_UP: Final[_Patterns] = {  # kubernetes: pkg/kubelet/{kubelet_pods.go,kuberuntime}, and pkg/volume
     ObstacleKind.SECRET: r'secrets? "[^"]*" not found|find key \S+ in Secret |non-existent secret key',
     ObstacleKind.CONFIG_MAP: r'configmaps? "[^"]*" not found|find key \S+ in ConfigMap |non-existent config key',
+    ObstacleKind.CLAIM: _MISSING_CLAIM,
+    ObstacleKind.HOST_PATH: r"hostPath type check failed",
+    ObstacleKind.ROOT_USER: r"container has runAsNonRoot|breaks non-root policy",
 }
 
-# The first match counts, since a policy's message may quote anything. Some quotas are enforced by webhooks.
+_NOT_MOUNTED: Final[_Patterns] = {
+    **_NOT_SET_UP,
+    ObstacleKind.ATTACHMENT: (  # the volume is busy, slow or new, or so is its driver
+        r"Unable to attach or mount volumes|WaitForAttach|in use|already mounted|code = (?:Aborted|DeadlineExceeded)"
+        r"|context deadline exceeded|list of registered CSI drivers"
+    ),
+}
+
 _REFUSED: Final[_Patterns] = {  # kubernetes: plugin/pkg/admission, and the admission plugins of k8s.io/apiserver
-    None: r"exceeded quota",
-    ObstacleKind.POLICY: r'admission webhook "[^"]*" denied the request|ValidatingAdmissionPolicy .* denied request',
+    ObstacleKind.NO_ROOM: r"exceeded quota|status unknown for quota",  # some quotas are enforced by webhooks
+    ObstacleKind.POLICY: r"""admission webhook "[^"]*" denied the request|(?i:policy) '[^']*' .*denied request""",
+    ObstacleKind.WEBHOOK: r"failed calling webhook",
     ObstacleKind.POD_SECURITY: r"is forbidden: violates PodSecurity",
+    ObstacleKind.SECURITY_CONSTRAINT: r"unable to validate against any security context constraint",
     ObstacleKind.SERVICE_ACCOUNT: r'serviceaccount "[^"]*" not found',
+    ObstacleKind.PRIORITY_CLASS: r"no PriorityClass with name",
+    ObstacleKind.RUNTIME_CLASS: r'RuntimeClass "[^"]*" not found',
     ObstacleKind.MISSING_RESOURCES: r"is forbidden: failed quota: \S+ must specify",
     ObstacleKind.LIMIT_RANGE: (
         r"(?:usage|limit to request ratio) per (?:Container|Pod) is"
@@ -49,43 +66,36 @@ _REFUSED: Final[_Patterns] = {  # kubernetes: plugin/pkg/admission, and the admi
 }
 
 
-class WaitEvent(NamedTuple):
-    """What an event says about a pod that is not created or not mounted. Times are Unix ms."""
-
-    status: PhaseStatus
-    expires_at_ms: int | None = None
-    """None if it holds until a pod changes."""
-
-    def has_expired(self, now_ms: int) -> bool:
-        return self.expires_at_ms is not None and self.expires_at_ms <= now_ms
+def kind_of_refusal(message: str) -> ObstacleKind:
+    kind = _kind_of(message, _REFUSED, ObstacleKind.REFUSED)
+    return ObstacleKind.QUOTA if kind is ObstacleKind.NO_ROOM and _exceeds_whole_quota(message) else kind
 
 
-def refused_pod(message: str, first_ms: int, before: WaitEvent | None) -> WaitEvent:
-    """For a `FailedCreate` event. If its text has a pod's random name, each repetition is an event of its own."""
-    kind = _kind_of(message, _REFUSED)
-    known = None if before is None else before.status.obstacle
-    if known is not None and known.kind is kind:
-        first_ms = min(first_ms, known.since_ms)
-    obstacle = None if kind is None else Obstacle(kind, first_ms)
-    return WaitEvent(PhaseStatus(Phase.PENDING, _EVENT_REASON, message, obstacle=obstacle))
+def _exceeds_whole_quota(message: str) -> bool:
+    amounts = re.search(r"requested: (\S+), used: \S*, limited: (\S+)", message)
+    if amounts is None:
+        return False
+    requested, limits = (dict(re.findall(r"([^=,]+)=([^,]+)", each)) for each in amounts.groups())
+    with suppress(QuantityError):
+        names = requested.keys() & limits.keys()
+        return any(parse_quantity(requested[each]).nanos > parse_quantity(limits[each]).nanos for each in names)
+    return False
 
 
-def failed_mount(message: str, first_ms: int, last_ms: int) -> WaitEvent:
-    """For a `FailedMount` event. Nothing reports a later success: the pod looks the same while its image is pulled.
-
-    So the event expires unless it is repeated. The kubelet's pauses double, so the next is as long as all before it.
-    """
-    expires_at_ms = last_ms + min(last_ms - first_ms, MAX_MOUNT_PAUSE_MS) + MARGIN_MS
-    kind = _kind_of(message, _MISSING)
-    obstacle = None if kind is None else Obstacle(kind, first_ms, last_ms, expires_at_ms)
-    status = PhaseStatus(Phase.PENDING, _EVENT_REASON, message, obstacle=obstacle)
-    return WaitEvent(status, expires_at_ms)
+def kind_of_failed_mount(message: str) -> ObstacleKind:
+    return _kind_of(message, _NOT_MOUNTED, ObstacleKind.SETUP)
 
 
-def container_obstacle(pod: objects.PodObject, waiting: objects.ContainerWaiting) -> Obstacle | None:
-    """The obstacle of a container whose variables refer to something that is missing."""
-    kind = _kind_of(waiting.message, _MISSING) if waiting.reason == "CreateContainerConfigError" else None
-    return None if kind is None else Obstacle(kind, _last_progress_ms(pod))
+def container_obstacle(pod: objects.PodObject, waiting: objects.ContainerWaiting) -> Obstacle:
+    """The obstacle of a container that waits neither for its image nor for a restart."""
+    return Obstacle(_kind_of(waiting.message, _NOT_SET_UP, ObstacleKind.SETUP), _last_progress_ms(pod))
+
+
+def scheduling_obstacle(pod: objects.PodObject, condition: objects.StatusCondition) -> Obstacle | None:
+    """The obstacle of a pod that has no machine. An autoscaler may add one, but no claim."""
+    if re.search(_MISSING_CLAIM, condition.message):
+        return Obstacle(ObstacleKind.CLAIM, _last_progress_ms(pod))
+    return NO_ROOM if condition.reason == "Unschedulable" else None
 
 
 def crashed_sidecars(pod: objects.PodObject) -> Iterator[PhaseStatus]:
@@ -130,5 +140,5 @@ def _last_progress_ms(pod: objects.PodObject) -> int:
     return max(ms(each) or 0 for each in times)
 
 
-def _kind_of(message: str, patterns: _Patterns) -> ObstacleKind | None:
-    return next((kind for kind, pattern in patterns.items() if re.search(pattern, message)), None)
+def _kind_of(message: str, patterns: _Patterns, unknown: ObstacleKind) -> ObstacleKind:
+    return next((kind for kind, pattern in patterns.items() if re.search(pattern, message)), unknown)

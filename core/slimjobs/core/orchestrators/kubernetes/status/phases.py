@@ -157,6 +157,8 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
         running=(pod.metadata.name, sys.intern(main.name)) if main is not None and main.state.running else None,
         has_exited_first=status is ONLY_SIDECARS_FAILED or _has_exited_first(pod, attempts, ending),
         restarts=sum(each.restart_count for each in containers),
+        is_set_up=any(each.state.running or each.state.terminated for each in containers)
+        or any(each.type == "PodReadyToStartContainers" and each.status == "True" for each in pod.status.conditions),
     )
 
 
@@ -303,7 +305,8 @@ def _blocked_status(job: objects.JobObject) -> PhaseStatus | None:
     if job.metadata.deletion_timestamp is not None:
         return PhaseStatus(Phase.PENDING, "Deleted", "its Job is being deleted")
     if job.spec.suspend and (queue := job.metadata.labels.kueue_queue):
-        return PhaseStatus(Phase.PENDING, "Suspended", f"its Job waits in Kueue's queue '{queue}'")
+        detail = f"its Job waits in Kueue's queue '{queue}'"
+        return PhaseStatus(Phase.PENDING, "Suspended", detail, obstacle=obstacles.NO_ROOM)
     if job.spec.suspend:
         return PhaseStatus(Phase.PENDING, "Suspended", "its Job was suspended from outside")
     if job.spec.parallelism == 0:
@@ -421,7 +424,8 @@ def _waiting_reasons(pod: objects.PodObject) -> Iterator[PhaseStatus]:
                 detail = f"{describe_attempt(ended.reason or 'Error', ended.exit_code)}; {detail or waiting.reason}"
             if container.name != main:
                 detail = f"container '{container.name}': {detail or waiting.reason}"
-            obstacle = obstacles.container_obstacle(pod, waiting)
+            is_only_waiting = waiting.reason in IMAGE_REASONS or waiting.reason == "CrashLoopBackOff"
+            obstacle = None if is_only_waiting else obstacles.container_obstacle(pod, waiting)
             yield PhaseStatus(Phase.PENDING, waiting.reason, detail, obstacle=obstacle)
     yield from obstacles.crashed_sidecars(pod)
     for container in status.init_container_statuses:
@@ -429,5 +433,7 @@ def _waiting_reasons(pod: objects.PodObject) -> Iterator[PhaseStatus]:
             detail = f"its init container '{container.name}' has not ended yet"
             yield PhaseStatus(Phase.PENDING, "PodInitializing", detail)
     for condition in status.conditions:
-        if condition.type == "PodScheduled" and condition.status == "False":
-            yield PhaseStatus(Phase.PENDING, condition.reason, condition.message)
+        is_outdated = condition.reason == "SchedulingGated" and not pod.spec.scheduling_gates  # until a scheduler acts
+        if condition.type == "PodScheduled" and condition.status == "False" and not is_outdated:
+            obstacle = obstacles.scheduling_obstacle(pod, condition)
+            yield PhaseStatus(Phase.PENDING, condition.reason, condition.message, obstacle=obstacle)

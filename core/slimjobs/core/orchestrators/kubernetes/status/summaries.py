@@ -105,6 +105,8 @@ class PodSummary(msgspec.Struct, frozen=True):
     """
     restarts: int = 0
     """How often its containers were restarted, including init containers and sidecars."""
+    is_set_up: bool = False
+    """It is known to have its volumes and its sandbox."""
 
     @property
     def has_finished(self) -> bool:

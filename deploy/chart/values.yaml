@@ -15,8 +15,6 @@ configuration: {}
 # Settings from docs/reference/settings.md, and any other environment variables. All values are strings.
 settings:
   SlimData__BackupIntervalSeconds: "60"
-  # Keeps Kubernetes from running two pods of one run (docs/operations/kubernetes.md).
-  # SlimFaas__GatePods: "true"
 
 # Variables as in a container, with `value` or `valueFrom`, and whole Secrets or ConfigMaps as in `envFrom`.
 extraEnv: []

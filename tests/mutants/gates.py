@@ -51,6 +51,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         SEEDS,
     ),
     Mutant(
+        "pod-is-gated-without-the-right-to-lift",
+        "core/orchestrators/kubernetes/runs/jobs.py",
+        "replace(job, gates_pods=False)",
+        "replace(job, gates_pods=True)",
+        ("core/orchestrators/kubernetes/runs/test_patch_right.py::test_refused_lift_stops_further_gates_at_once",),
+    ),
+    Mutant(
         "work-in-doubt-is-not-repeated",
         "core/orchestrators/kubernetes/status/counted_stops.py",
         "is_given_up=position < given_up",

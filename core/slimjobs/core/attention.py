@@ -37,6 +37,7 @@ class AttentionKind(StrEnum):
     RUN_BLOCKED = "RunBlocked"
     MEMBER_UNREACHABLE = "MemberUnreachable"
     SEPARATE_RUNNERS = "SeparateRunners"
+    PODS_NOT_GATED = "PodsNotGated"
     JOB_REMOVED = "JobRemoved"
     HOOK_REFUSED = "HookRefused"
     RUNNER_DISK = "RunnerDisk"

@@ -15,7 +15,7 @@ rules:
   - apiGroups: ["batch"]
     resources: ["jobs"]
     verbs: ["create", "get", "list", "watch", "patch", "delete"]
-  # The state and output of their pods. Only StopSidecars and SlimFaas__GatePods need `patch`.
+  # The state and output of their pods. `patch` lifts a pod's scheduling gate, and stops its sidecars.
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["list", "watch", "patch"]

@@ -28,7 +28,7 @@ def test_defaults_on_a_laptop() -> None:
         jobs_configuration_file=None,
         namespace="default",
         installation=None,
-        gate_pods=False,
+        gate_pods=True,
         internal_role=None,
         orchestrator=OrchestratorKind.PROCESS,
         http_host="127.0.0.1",

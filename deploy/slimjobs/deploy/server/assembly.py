@@ -149,6 +149,8 @@ async def run_node(
             nursery, node, settings, source=source, declaration=declaration, folder=folder, tokens=tokens
         )
         backend.identify_runner(node.report_runner)
+        if settings.gate_pods and backend.patch_right is not None:
+            nursery.start_soon(backend.patch_right.review_forever, partial(node.report_attention, "gates"))
         nursery.start_soon(_set_ready, node, running)
         api_options = limit_connections(api_settings(settings, _local_token(settings), tokens, in_pod=in_pod))
         api_options = msgspec.structs.replace(api_options, enforces_resources=backend.enforces_resources)

@@ -19,6 +19,7 @@ from slimjobs.eventlog.histogram import Histogram
 
 if TYPE_CHECKING:
     from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
+    from slimjobs.core.orchestrators.kubernetes.runs.patch_right import PatchRight
 
 
 class Backend(NamedTuple):
@@ -28,6 +29,7 @@ class Backend(NamedTuple):
     discovery: Discovery
     authenticator: Authenticator
     api: Api | None = None
+    patch_right: PatchRight | None = None
     identify_runner: Callable[[Callable[[str], None]], None] = lambda _: None
     """Calls its argument with the id of the shared runner, now and whenever that changes."""
     enforces_resources: Callable[[], bool] = lambda: False
@@ -60,7 +62,7 @@ async def open_kubernetes(
         open_discovery(api, namespace) as discovery,
         open_authenticator(api, namespace) as authenticator,
     ):
-        yield Backend(jobs, discovery, authenticator, api)
+        yield Backend(jobs, discovery, authenticator, api, jobs.patch_right)
 
 
 @asynccontextmanager

@@ -133,8 +133,9 @@ class Settings:
     gate_pods: bool = setting(
         "SlimFaas__GatePods",
         kinds.BOOLEAN,
-        "false",
-        "Kubernetes: a pod starts only when the leader has chosen it, so that a duplicate never runs",
+        "true",
+        "Kubernetes: a scheduling gate keeps a second pod of a run from starting; switch it off if your scheduler "
+        "lacks gates",
     )
     orchestrator: OrchestratorKind = setting(
         "SlimFaas__Orchestrator",

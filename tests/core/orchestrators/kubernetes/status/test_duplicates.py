@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.kubernetes import objects
-from slimjobs.core.orchestrators.kubernetes.runs.manifest import TemplateUnusable, manifest
+from slimjobs.core.orchestrators.kubernetes.runs.manifest import manifest
 from slimjobs.core.orchestrators.kubernetes.status.phases import observed, summarize_job, summarize_pod
 from slimjobs.core.supervisor.foreign_jobs import ForeignJobs
 from slimjobs.eventlog.events import runs
@@ -204,7 +204,8 @@ def test_gated_pod_of_a_lost_cluster_holds_no_slot(others, slots):
     assert foreign.running.total() == slots
 
 
-def test_template_with_a_node_name_cannot_be_gated():
-    definition = Definition(pod_template=b'{"spec": {"nodeName": "machine"}}')
-    with pytest.raises(TemplateUnusable, match="use nodeSelector"):
-        manifest(ports.Job("name", "c1", written.RUN, "fib", "", definition, gates_pods=True))
+def test_template_with_a_node_name_gets_no_gate_and_no_early_replacement():
+    definition = Definition(pod_template=b'{"spec": {"nodeName": "machine"}}', backoff_limit=1)
+    spec = manifest(ports.Job("name", "c1", written.RUN, "fib", "", definition, gates_pods=True))["spec"]
+    assert "schedulingGates" not in spec["template"]["spec"]
+    assert spec["podReplacementPolicy"] == "Failed"

@@ -34,6 +34,7 @@ from slimjobs.core.orchestrators.kubernetes.runs.outputs import (
     OutputSource,
     PodOutput,
 )
+from slimjobs.core.orchestrators.kubernetes.runs.patch_right import PatchRight
 from slimjobs.core.orchestrators.kubernetes.runs.sidecars import sidecar_patches
 from slimjobs.core.orchestrators.kubernetes.status.attempts import TERMINAL_PHASES
 from slimjobs.core.orchestrators.kubernetes.status.numbering import NO_STARTS, AttemptLookup, without_log
@@ -64,6 +65,7 @@ class KubernetesJobs:
         ownership: Callable[[], Ownership],
         attempt_starts: AttemptLookup,
     ) -> None:
+        self.patch_right = PatchRight(api, namespace)
         self._attempt_starts = attempt_starts
         self._ownership = ownership
         self._api = api
@@ -140,6 +142,8 @@ class KubernetesJobs:
     async def _create(self, job: ports.Job) -> ports.Outcome:
         if from_file := next((each.name for each in job.definition.environments if each.file), ""):
             return ports.Rejected(f"Kubernetes cannot take the variable {from_file!r} from a file; use secretKeyRef")
+        if job.gates_pods and not await self.patch_right.is_granted():
+            job = msgspec.structs.replace(job, gates_pods=False)
         try:
             body = manifest(job, self._ownership().installation)
         except TemplateUnusable as error:
@@ -164,6 +168,8 @@ class KubernetesJobs:
         spec = {"schedulingGates": [{"name": objects.GATE, "$patch": "delete"}]}
         path, body = objects.pods_path(self._namespace, effect.pod_name), {"metadata": {"uid": effect.pod_uid}}
         response = await self._api.call("PATCH", path, {**body, "spec": spec}, content_type=_STRATEGIC_PATCH)
+        if response.status == 403:  # if the right was taken away, further Jobs must get no gate
+            await self.patch_right.review()
         outcome = update_outcome(effect.pod_name, response.status, response.body)
         if isinstance(outcome, ports.Rejected | ports.Unavailable):
             return ports.Unavailable(f"cannot lift the scheduling gate: {outcome.detail}", response.retry_after or 0.0)

@@ -35,13 +35,14 @@ class TemplateUnusable(ValueError):
 
 def manifest(job: Job, installation: str = "") -> JsonObject:
     """The Job to create. Raises `TemplateUnusable`."""
-    definition, (template, labels, annotations) = job.definition, _pod_template(job, installation)
+    definition = job.definition
+    template, labels, annotations, has_gate = _pod_template(job, installation)
     spec: JsonObject = {
         "suspend": True,
         "parallelism": 1,
         "completions": 1,
         "backoffLimit": definition.backoff_limit,
-        "podReplacementPolicy": _replacement_policy(job, annotations),
+        "podReplacementPolicy": _replacement_policy(definition, annotations, has_gate=has_gate),
         "ttlSecondsAfterFinished": objects.MAX_TTL_SECONDS,
         "template": template,
     }
@@ -62,10 +63,10 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
 # `Failed` it is not created yet, but Kubernetes then does not retry a stopped pod that exits with 0. `Failed` is still
 # right if that exit means success, and makes no difference without retries. It is also the only policy that the API
 # allows together with a `podFailurePolicy`.
-def _replacement_policy(job: Job, pod_annotations: JsonObject) -> str:
-    is_retried = job.definition.backoff_limit > 0 and job.definition.pod_failure_policy is None
+def _replacement_policy(definition: Definition, pod_annotations: JsonObject, *, has_gate: bool) -> str:
+    is_retried = definition.backoff_limit > 0 and definition.pod_failure_policy is None
     exit_decides = "true" in (pod_annotations.get(objects.FINISHES_ON_STOP), pod_annotations.get(objects.STOP_SIDECARS))
-    return objects.REPLACE_TERMINATING if job.gates_pods and is_retried and not exit_decides else objects.REPLACE_FAILED
+    return objects.REPLACE_TERMINATING if has_gate and is_retried and not exit_decides else objects.REPLACE_FAILED
 
 
 # The names of jobs and of objects are valid label values as they are.
@@ -85,8 +86,8 @@ def _recommended_labels(job: Job) -> dict[str, str]:
     }
 
 
-def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject, JsonObject]:
-    """The final pod template, its labels and its annotations."""
+def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject, JsonObject, bool]:
+    """The final pod template, its labels, its annotations, and whether it has our gate."""
     template = _template(job.definition)
     spec = _child(template, "spec", "PodTemplate")
     main, *others = _expected(spec.get("containers"), list[dict[str, object]], "PodTemplate.spec.containers") or [{}]
@@ -95,7 +96,8 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject, 
         main["securityContext"] = _security_context(_child(main, "securityContext", "PodTemplate.spec.containers[0]"))
     spec["restartPolicy"] = job.definition.restart_policy.value
     spec["containers"] = [main, *others]
-    if job.gates_pods:
+    has_gate = job.gates_pods and not spec.get("nodeName")  # the API server rejects a pod that has both
+    if has_gate:
         spec["schedulingGates"] = _scheduling_gates(spec)
     metadata = _child(template, "metadata", "PodTemplate")
     labels, annotations = (_child(metadata, kind, "PodTemplate.metadata") for kind in ("labels", "annotations"))
@@ -108,13 +110,11 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject, 
     if job.definition.stop_sidecars:  # restarts within a pod would count against the limit that `sidecars.py` lowers
         spec["restartPolicy"], annotations[objects.STOP_SIDECARS] = RestartPolicy.NEVER.value, "true"
     metadata["annotations"] = {**_trust_annotation(job.definition), **annotations, objects.OWN_CONTAINER: main["name"]}
-    return {**template, "metadata": metadata, "spec": spec}, labels, annotations
+    return {**template, "metadata": metadata, "spec": spec}, labels, annotations, has_gate
 
 
 def _scheduling_gates(spec: JsonObject) -> list[JsonObject]:
     """The template's gates, and ours."""
-    if spec.get("nodeName"):  # the API server would accept the Job, and reject each of its pods
-        raise TemplateUnusable("PodTemplate.spec.nodeName cannot be used with SlimFaas__GatePods; use nodeSelector")
     gates = _expected(spec.get("schedulingGates"), list[dict[str, object]], "PodTemplate.spec.schedulingGates")
     return [*(gate for gate in gates if gate.get("name") != objects.GATE), {"name": objects.GATE}]
 

@@ -1,0 +1,112 @@
+"""Finds out whether this node may patch pods. Without that right it cannot lift a gate, so it must not add one.
+
+SlimFaas' Role lacks the right:
+
+    09:00:00  the node starts, and asks        no: the fault `PodsNotGated` begins
+    09:00:05  it asks before it creates a Job  no: the Job gets no gate
+    09:09:50  somebody adds the rule
+    09:10:00  it asks, as every 30 s           yes: the fault ends, and new Jobs get a gate without a question
+
+A creation never relies on an earlier "no". An API server that is starting denies everything until it has read the
+Roles, and that is just when the Job controller creates duplicates.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+import trio
+
+from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, NoResponse, api_error
+
+REVIEWS_PATH: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+REVIEW_TIMEOUT_SECONDS: Final = 5.0
+REVIEW_INTERVAL_SECONDS: Final = 30.0
+RETRY_PAUSES_SECONDS: Final = (0.0, 0.5, 1.0, 2.0)
+"""Before each review of a creation that has no answer yet. After the last one, its Job gets no gate."""
+
+_CONSEQUENCE: Final = "so new runs get no scheduling gate, and Kubernetes can start two pods for one run"
+
+ReportFaults = Callable[[tuple[AttentionEntry, ...]], None]
+
+
+class _ReviewStatus(msgspec.Struct, frozen=True):
+    allowed: bool
+
+
+class _Review(msgspec.Struct, frozen=True):
+    status: _ReviewStatus
+
+
+class PatchRight:
+    """What the API server has said about the right to patch the pods of a namespace."""
+
+    def __init__(self, api: Api, namespace: str) -> None:
+        self._api = api
+        self._namespace = namespace
+        self._is_granted = False
+        self._faults: tuple[AttentionEntry, ...] = ()
+        self._report: ReportFaults = lambda _: None
+
+    async def review_forever(self, report: ReportFaults) -> None:
+        """Keep asking, and report the fault whenever it begins or ends."""
+        self._report = report
+        report(self._faults)
+        while True:
+            await self.review()
+            await trio.sleep(REVIEW_INTERVAL_SECONDS)
+
+    async def is_granted(self) -> bool:
+        """Whether a new Job may get a gate. If not, a fault says why."""
+        if self._is_granted:
+            return True
+        for pause in RETRY_PAUSES_SECONDS:
+            await trio.sleep(pause)
+            error = await self.review()
+            if self._is_granted or self._faults:
+                return self._is_granted
+        self._set_faults((_unanswered(error),))
+        return False
+
+    async def review(self) -> str:
+        """Ask once. Returns why there is no answer, and the last answer then stays in force. Otherwise it is empty."""
+        about = {"namespace": self._namespace, "verb": "patch", "group": "", "resource": "pods"}
+        body = {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SelfSubjectAccessReview",
+            "spec": {"resourceAttributes": about},
+        }
+        try:
+            response = await self._api.call("POST", REVIEWS_PATH, body, timeout_seconds=REVIEW_TIMEOUT_SECONDS)
+            if response.status not in (200, 201):
+                return str(api_error(response))
+            self._is_granted = msgspec.json.decode(response.body, type=_Review).status.allowed
+        except (NoResponse, msgspec.DecodeError, UnicodeDecodeError) as error:
+            return str(error)
+        self._set_faults(() if self._is_granted else (_MISSING,))
+        return ""
+
+    def _set_faults(self, faults: tuple[AttentionEntry, ...]) -> None:
+        if faults != self._faults:
+            self._faults = faults
+            self._report(faults)
+
+
+_MISSING: Final = AttentionEntry(
+    AttentionKind.PODS_NOT_GATED,
+    AttentionSeverity.FAULT,
+    f"The service may not patch pods, {_CONSEQUENCE}",
+    'add this rule to the Role of its service account: {apiGroups: [""], resources: [pods], verbs: [patch]}',
+)
+
+
+def _unanswered(error: str) -> AttentionEntry:
+    return AttentionEntry(
+        AttentionKind.PODS_NOT_GATED,
+        AttentionSeverity.FAULT,
+        f"The service cannot find out whether it may patch pods, {_CONSEQUENCE}: {error}",
+        "let its service account create SelfSubjectAccessReviews, as the ClusterRole system:basic-user does",
+    )

@@ -219,9 +219,10 @@ def test_timeout_says_why_the_run_never_started(start):
         for job, run in {job: served.trigger(job) for job in jobs}.items():
             assert served.until_status(job, run, "Failed")["Reason"] == "DeadlineExceeded"
         shown = status_of(served).stdout
-        header, *rows = slimjobs("history", "--url", served.url).stdout.splitlines()
+        header, *rows = slimjobs("history", "--url", served.url).stdout.lstrip("\n").splitlines()
         failures = slimjobs("history", "--failed", "--url", served.url).stdout
-    assert [row[header.index("RAN") : header.index("REASON")].strip() for row in rows] == ["", ""]
+    ran = slice(header.index("RAN"), header.index("REASON"))
+    assert [row[ran].strip() for row in rows if "/" in row] == ["", ""]
     assert ", after " not in failures
     assert "timed out before it started: Unschedulable: 0/1 nodes are available" in shown
     assert "timed out before it started: FailedCreate: Error creating" in shown

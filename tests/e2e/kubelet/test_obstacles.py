@@ -1,4 +1,6 @@
-"""What only a kubelet reports: missing Secrets and ConfigMaps, and sidecars that crash. This takes real minutes."""
+"""What only a kubelet reports: containers and volumes that cannot be set up. This takes real minutes."""
+
+import time
 
 import pytest
 
@@ -26,12 +28,21 @@ JOBS = {
     "variable": {**JOB, "Environments": [{"name": "A", "valueFrom": {"secretKeyRef": {"name": "db", "key": "a"}}}]},
     "volume": mounting(secret={"secretName": "db"}),
     "settings": mounting(configMap={"name": "settings"}),
+    "volumes": with_pod(
+        containers=[{"name": "main", "volumeMounts": [{"name": each, "mountPath": f"/{each}"} for each in "abcd"]}],
+        volumes=[{"name": each, "secret": {"secretName": "db"}} for each in "abcd"],
+    ),
+    "root": with_pod(securityContext={"runAsNonRoot": True}),
+    "host": mounting(hostPath={"path": "/nowhere", "type": "Directory"}),
     "meshed": {**with_pod(initContainers=[PROXY]), "RestartPolicy": "Never"},
 }
 CAUSES = {
     "variable": 'secret "db" not found',
     "volume": 'secret "db" not found',
     "settings": 'configmap "settings" not found',
+    "volumes": 'secret "db" not found',
+    "root": "image will run as root",
+    "host": "/nowhere is not a directory",
     "meshed": "container 'proxy': Error with exit code 3",
 }
 
@@ -49,12 +60,33 @@ def test_obstacle_is_a_fault_until_it_is_removed(namespace, tmp_path):
         for job, entry in blocked(served).items():
             assert CAUSES[job] in entry["Text"]
             assert CAUSES[job] in why(served, job, runs[job])
-        assert status_of(served).stdout.endswith("0 running, 4 not started, 0 queued\n")
+        assert status_of(served).stdout.endswith("0 running, 7 not started, 0 queued\n")
 
         namespace.post("", "secrets", {"metadata": {"name": "db"}, "stringData": {"a": "b"}})
-        for job in "variable", "volume":
+        for job in "variable", "volume", "volumes":
             served.until_status(job, runs[job], "Succeeded", SECONDS)
-        served.until(lambda: blocked(served).keys() == {"settings", "meshed"}, "only the other faults remain")
+        served.until(lambda: blocked(served).keys() == {"settings", "root", "host", "meshed"}, "the others remain")
+
+
+def test_volume_that_takes_three_minutes_to_provision_is_no_fault(namespace, tmp_path):
+    claim = {"storageClassName": namespace.name, "accessModes": ["ReadWriteOnce"]}
+    request = {**claim, "resources": {"requests": {"storage": "1Gi"}}}
+    namespace.post("", "persistentvolumeclaims", {"metadata": {"name": "new"}, "spec": request})
+    with serving(
+        namespace, tmp_path / "data", {"work": mounting(persistentVolumeClaim={"claimName": "new"})}
+    ) as served:
+        run, provisioned_at = served.trigger("work"), time.monotonic() + 180
+
+        def is_quiet():
+            assert served.get("/attention") == []
+            return True
+
+        served.until(lambda: is_quiet() and time.monotonic() > provisioned_at, "three minutes have passed", SECONDS)
+        assert "unbound immediate" in why(served, "work", run)
+        volume = {**claim, "capacity": {"storage": "1Gi"}, "hostPath": {"path": str(tmp_path)}}
+        written = {"metadata": {"name": namespace.name}, "spec": volume}
+        assert namespace.api.post("/api/v1/persistentvolumes", written).status == 201
+        served.until(lambda: is_quiet() and served.row("work", run)["Status"] == "Succeeded", "it has run", SECONDS)
 
 
 def test_timeout_keeps_the_obstacle(namespace, tmp_path):

@@ -175,7 +175,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
 @added(8, "alias", "shown", optional=True)
 @added(9, "last_outcome", "passed_over", optional=True)
 @added(10, "catch_up_of", "unlisted_times", optional=True)
-@added(11, "unknown_until", optional=True)
+@added(11, "unknown_until", "cannot_run", optional=True)
 class ScheduleRow(msgspec.Struct, frozen=True, gc=False):
     """A schedule in a list. `next_due` is when it fires next, or would if it were not paused."""
 
@@ -200,6 +200,8 @@ class ScheduleRow(msgspec.Struct, frozen=True, gc=False):
     """Its missing times that the state only counts."""
     unknown_until: int = 0
     """Some of its missing times may have run before the restore at this time; 0 if none may have."""
+    cannot_run: str = ""
+    """Why the present definitions let it start no run."""
 
 
 class ScheduleList(msgspec.Struct, frozen=True, tag="ScheduleList"):

@@ -636,6 +636,7 @@ VIEWS = {
     "MissingRetried": MissingRetried(("", "refused"), "the queue is full"),
     "Status/started-by": Status((), (), started_by=(("OnFailure", ("load",)),)),
     "ScheduleList/unknown": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, unknown_until=AT),)),
+    "ScheduleList/cannot-run": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, cannot_run="why"),)),
     "ScheduleList/catch-up": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, catch_up_of="a", unlisted_times=2),)),
     "ScheduleList/added-by": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, added_by="ci"),)),
     "FireList": FireList(

@@ -13,6 +13,7 @@ from slimjobs.eventlog.events.aliases import id_of_alias
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleAdded
+from slimjobs.projections.schedules.listing import no_obstacle
 from slimjobs.projections.schedules.tables import added_schedule
 from slimjobs.projections.work.unmet import Cause, Unmet
 from tests.core.decide.support.log_builder import LogBuilder
@@ -24,7 +25,7 @@ NINE = MIDNIGHT_MS + 9 * HOUR * 1000
 
 def search(state, viewer=ADMINISTRATOR, **filters):
     query = SearchSchedules(job=None, text="", owing=False, offset=0, limit=50, **viewer.as_fields())
-    return at_once(page_of_schedules(state, replace(query, **filters), state.at, StepBudget(1)))
+    return at_once(page_of_schedules(state, replace(query, **filters), state.at, StepBudget(1), lambda _: no_obstacle))
 
 
 def customers(page):
@@ -147,7 +148,7 @@ def test_missing_work_of_schedules_after_the_page_is_not_read():
 def test_search_among_many_missing_times_takes_short_steps():
     state = with_missing_times(2000)
     query = SearchSchedules(job=None, text="", owing=True, offset=0, limit=50, **ADMINISTRATOR.as_fields())
-    reading = page_of_schedules(state, query, state.at, StepBudget())
+    reading = page_of_schedules(state, query, state.at, StepBudget(), lambda _: no_obstacle)
     lengths = []
     while length := lines_of(lambda: next(reading, None)):
         lengths.append(length)

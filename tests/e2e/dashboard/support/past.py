@@ -89,7 +89,7 @@ def made_up_past(directory, configuration, began_ms):
         storage.close()
 
 
-def node_at(directory, configuration, at_ms):
+def node_at(directory, configuration, at_ms, **settings):
     """Callers of this node are external unless they send `TOKEN`, as its own `request` does."""
     (directory / "jobs.json").write_text(json.dumps(configuration))
     node = Node(
@@ -100,6 +100,7 @@ def node_at(directory, configuration, at_ms):
             "SlimFaas__TrustedNetworks": "192.0.2.0/24",
             "SlimFaas__JobsConfigurationFile": str(directory / "jobs.json"),
             **shifted_clock(at_ms / SECOND - time.time()),
+            **settings,
         }
     )
     node.headers = {"Authorization": f"Bearer {TOKEN}"}

@@ -144,7 +144,7 @@ class StallFinder:
     def _problems_of(self, state: State, stalled: list[Schedule]) -> Iterator[Problem]:
         for schedule in stalled[:LISTED_PER_KIND]:
             name = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
-            if reason := self._validate_schedule(state, schedule):
+            if reason := self.why_invalid(state, schedule):
                 yield _invalid_schedule(f"{name} cannot fire: {reason}", schedule)
             else:
                 text = f"{name} was refused when it was last due; 'slimjobs schedule audit' shows why"
@@ -157,7 +157,7 @@ class StallFinder:
 
     def _find_failed_schedules(self, state: State) -> list[ScheduleId]:
         """The schedules that are invalid or whose latest instant was refused, except paused ones."""
-        invalid = self._invalid_schedules(state)
+        invalid = self.invalid_schedules(state)
         return [
             each.schedule
             for each in state.schedules.by_id.values()
@@ -165,18 +165,19 @@ class StallFinder:
         ]
 
     # A plan was valid when it was added or set, so only a change of the definitions or a restore needs a new check.
-    def _invalid_schedules(self, state: State) -> dict[ScheduleId, Plan]:
+    def invalid_schedules(self, state: State) -> dict[ScheduleId, Plan]:
+        """The runtime schedules that can start no run with the present definitions, except ended ones."""
         cache_key = state.restored_from, state.next_version, len(state.current), state.schedules.restored
         if cache_key != self._cache_key:
             self._cache_key = cache_key
             added = (each for each in state.schedules.by_id.values() if each.source is Source.API)
-            self._invalid = {each.schedule: each.plan for each in added if self._validate_schedule(state, each)}
+            self._invalid = {each.schedule: each.plan for each in added if self.why_invalid(state, each)}
         in_force = filter(None, map(state.schedules.by_id.get, self._invalid))
         still_due = (each for each in in_force if not each.has_ended)
         self._invalid = {each.schedule: each.plan for each in still_due if each.plan is self._invalid[each.schedule]}
         return self._invalid
 
-    def _validate_schedule(self, state: State, schedule: Schedule) -> str:
+    def why_invalid(self, state: State, schedule: Schedule) -> str:
         return why_invalid(state, schedule, image_required=self._settings.image_required)
 
 

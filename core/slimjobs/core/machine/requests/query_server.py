@@ -105,6 +105,7 @@ class QueryServer:
             state=self._journal.state,
             observed=dependencies_seen,
             problems=self._problems.describe,
+            obstacles=lambda in_detail: self._problems.obstacles(self._journal.state, in_detail=in_detail),
             now_ms=now.wall_ms,
             max_rows=self._memory.view_rows,
             node=self._name,

@@ -26,9 +26,11 @@ from slimjobs.projections.queues.slots import pool_holders
 from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.schedules.listing import (
+    Obstacle,
     filter_error,
     fires_of,
     listed_row,
+    no_obstacle,
     owed_times,
     schedules_of,
     shown_parameters,
@@ -61,6 +63,8 @@ class ReadContext(msgspec.Struct, frozen=True):
     """The most queued runs that a status may list with the memory that is free."""
     budget: StepBudget = UNLIMITED
     """Tells a read in steps when to yield."""
+    obstacles: Callable[[bool], Obstacle] = lambda _: no_obstacle
+    """See `KnownProblems.obstacles`. The argument asks for details."""
 
 
 def list_runs(query: queries.ListRuns, ctx: ReadContext) -> RunPage | Refusal:
@@ -98,15 +102,18 @@ def list_schedules(query: queries.ListSchedules, ctx: ReadContext) -> ScheduleLi
         found = state.schedules.by_id.get(query.schedule)
         if found is None or found.job != job:
             return UnknownSchedule(job, query.schedule)
-        return ScheduleList((listed_row(state, found, shown_parameters(state, job)),))
+        obstacle = ctx.obstacles(query.rights.is_admin)
+        return ScheduleList((listed_row(state, found, shown_parameters(state, job), obstacle),))
     if error := filter_error(state, (job,), query.parameters, query.rights):
         return Invalid((FieldError("", error),))
-    return schedules_of(state, job, query.parameters, query.rights)
+    return schedules_of(state, job, query.parameters, query.rights, ctx.obstacles(False))
 
 
 def search_schedules(query: queries.SearchSchedules, ctx: ReadContext) -> Steps[SchedulePage | Refusal]:
     refusal = None if query.job is None else _refuse_list(ctx.state, query.rights, Right.READ, query.job)
-    return refusal or (yield from schedule_search.page_of_schedules(ctx.state, query, ctx.now_ms, ctx.budget))
+    if refusal is not None:
+        return refusal
+    return (yield from schedule_search.page_of_schedules(ctx.state, query, ctx.now_ms, ctx.budget, ctx.obstacles))
 
 
 def list_fires(query: queries.ListFires, ctx: ReadContext) -> FireList | Refusal:

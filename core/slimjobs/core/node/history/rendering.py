@@ -281,6 +281,7 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A change of a definition, a schedule, a member or the cluster. `Partial`: the previous values are unknown.
 
     A removed schedule has `Successor`: the id that an edit has given it, or null. It is absent if that is unknown.
+    For a schedule, `Name` is its id, and roles get its `Alias`.
     """
 
     index: int
@@ -293,6 +294,7 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
     fields: Sequence[FieldChangeJson]
     partial: bool
     successor: str | msgspec.UnsetType | None = msgspec.UNSET
+    alias: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class SkipJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -477,7 +479,7 @@ def _percentiles_json(counts: Mapping[int, int]) -> PercentilesJson | None:
     return PercentilesJson(*percentiles(counts, (50, 90, 99, 100))) if counts else None
 
 
-def change_json(row: StoredChange, viewer: Rights) -> ChangeJson:
+def change_json(row: StoredChange, viewer: Rights, alias: str = "") -> ChangeJson:
     """One change, with the fields that differ."""
     return ChangeJson(
         index=row.seq >> POSITION_BITS,
@@ -490,6 +492,7 @@ def change_json(row: StoredChange, viewer: Rights) -> ChangeJson:
         fields=[FieldChangeJson(*each) for each in changed_fields(row, viewer=viewer)],
         partial=row.partial,
         successor=_successor_json(row),
+        alias=alias if alias and row.kind is views.ChangeTopic.SCHEDULE else msgspec.UNSET,
     )
 
 

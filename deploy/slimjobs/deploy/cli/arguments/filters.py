@@ -119,7 +119,7 @@ def run_filter(options: RunOptions) -> HistoryFilter:
     if options["failed"] and options["statuses"]:
         raise click.UsageError("Give only one of --failed and --status.")
     refuse_job_name(options["group"], "--group")
-    job, schedule = _job_and_schedule(options["job"], options["schedule"])
+    job, schedule = job_and_schedule(options["job"], options["schedule"])
     return HistoryFilter(
         job=job,
         since=options["since"],
@@ -137,7 +137,7 @@ def run_filter(options: RunOptions) -> HistoryFilter:
     ).checked()
 
 
-def _job_and_schedule(job: str | None, text: str | None) -> tuple[str | None, str | None]:
+def job_and_schedule(job: str | None, text: str | None) -> tuple[str | None, str | None]:
     """The filters for the value of --schedule. An alias belongs to one job, which `NAME/ALIAS` may name."""
     if text is None:
         return job, None

@@ -14,7 +14,9 @@ def is_drop_by_age(change: Row) -> bool:
 
 
 def change_lines(change: Row) -> list[str]:
-    name = f"{change['Job']}/{change['Name']}" if change["Kind"] == "Schedule" else change["Name"]
+    name = change["Name"]
+    if change["Kind"] == "Schedule":
+        name = f"{change['Job']}/{change.get('Alias', name)}"
     by = f" by {actor}" if (actor := actor_text(change)) else ""
     changed = " ".join(filter(None, (change["Kind"].lower(), name)))
     lines = [f"{local_time(change['At'], dated=True)}  {changed}: {change['Action']}{by}"]

@@ -111,6 +111,11 @@ SCHEDULE: Final[parameters.Parameter[str | None]] = parameters.Parameter(
     default=None,
     expected=f"the id of a schedule (16 characters of a-z and 2-7) or its alias ({ALIAS_RULE})",
 )
+CHANGED_SCHEDULE: Final = msgspec.structs.replace(
+    SCHEDULE,
+    description="Only changes of the schedule with this id or alias, also under the other ids that edits have given "
+    "it. An alias needs `job`.",
+)
 SKIPPING_SCHEDULE: Final = msgspec.structs.replace(
     SCHEDULE, description="Only the schedule that had this id or alias. An alias needs `job`."
 )
@@ -354,7 +359,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
     ),
     right=Right.READ,
     refusals=REFUSALS,
-    parameters=(JOB_FILTER, KIND, FROM, TO, CALLER, *LIST_PARAMETERS),
+    parameters=(JOB_FILTER, KIND, CHANGED_SCHEDULE, FROM, TO, CALLER, *LIST_PARAMETERS),
     description="External callers see only changes of public jobs, without `Caller` and without values of variables. "
     "Only administrators see changes of the cluster, but `kind=Cluster` tells other roles when a backup was restored.",
     shared=True,
@@ -366,9 +371,9 @@ async def list_changes(
     stale = arguments[parameters.STALE]
     if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=stale)) is not None:
         return refusal
-    where = views.ChangeFilter(
-        arguments[JOB_FILTER], arguments[KIND], arguments[FROM], arguments[TO], arguments[CALLER]
-    )
+    job = arguments[JOB_FILTER]
+    schedule = _schedule(arguments[CHANGED_SCHEDULE], job)
+    where = views.ChangeFilter(job, arguments[KIND], arguments[FROM], arguments[TO], arguments[CALLER], schedule)
     return await HistoryList(
         "changes",
         lambda history, limit, before: history.changes(where, limit, before),

@@ -238,7 +238,7 @@ async def pause(api: ApiContext, context: RequestContext, arguments: RouteArgume
     "POST /job-schedules/{name}/{id}/resume",
     "resumeSchedule",
     "Resume a paused schedule",
-    json_spec(200, "The schedule fires again.", PausedJson(examples.ID, False)),
+    json_spec(200, "The schedule is no longer paused.", PausedJson(examples.ID, False)),
     refusals=(*WRITE, UnknownSchedule),
     parameters=(JOB, SCHEDULE),
     description=_WHO_MAY,

@@ -536,6 +536,8 @@ class HistoryReader:
         self, where: views.ChangeFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[rendering.ChangeJson]]:
         """See `HistoryQueries`."""
+        from slimjobs.core.node.history.queries import schedule_changes
+
         conditions, viewer = history_conditions.visible(self._scope), self._scope.viewer
         if where.kind is views.ChangeTopic.CLUSTER and viewer.grant is not None and viewer.only_owner is None:
             conditions = history_conditions.restores()  # after a restore, runs of any job may be missing
@@ -550,10 +552,13 @@ class HistoryReader:
                 conditions.add(sql, value)
         if where.caller is not None:
             history_conditions.add_caller(conditions, self._scope, where.caller)
+        if where.schedule is not None:
+            schedule_changes.add_schedule(conditions, self.tables, where.schedule)
         # As fields, a change takes several times the memory of its row.
         seqs, has_more = self._page("SELECT seq, 4 * length(body) AS size FROM changes", conditions, limit)
         rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)
-        changes = [rendering.change_json(row, viewer) for row in rows]
+        aliases = schedule_changes.aliases_of(self.tables, rows) if viewer.has_role else {}
+        changes = [rendering.change_json(row, viewer, aliases.get(row.name, "")) for row in rows]
         return self._result(changes, seqs[-1] if has_more else None)
 
     @_query

@@ -193,6 +193,7 @@ def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
         connection.create_function("failure_seq", 1, _failure_seq, deterministic=True)
         connection.create_function("end_seq", 1, _end_seq, deterministic=True)
         connection.create_function("change_action", 1, _change_action, deterministic=True)
+        connection.create_function("change_name", 1, _change_name, deterministic=True)
         connection.create_function("catches_up", 1, _catches_up, deterministic=True)
         connection.create_function("from_hex", 1, bytes.fromhex, deterministic=True)  # SQLite's `unhex` needs 3.41
         connection.executescript(f"PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp_store = MEMORY")
@@ -251,6 +252,19 @@ def _end_seq(run: bytes) -> int:
 
 def _change_action(change: bytes) -> str:
     return msgspec.msgpack.decode(change, type=StoredChange).action
+
+
+class _ChangeHead(msgspec.Struct, array_like=True, gc=False):
+    """The first fields of a `StoredChange`. They are much faster to decode than its events."""
+
+    seq: int
+    at: int
+    kind: str
+    name: str
+
+
+def _change_name(change: bytes) -> str:
+    return msgspec.msgpack.decode(change, type=_ChangeHead).name
 
 
 def is_damage(error: BaseException) -> bool:

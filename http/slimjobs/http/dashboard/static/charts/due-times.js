@@ -1,7 +1,7 @@
 // The latest due times of a schedule, the newest on the right. Each outcome has its own sign as well as its colour.
 
 import { h, svg } from "../lib/dom.js";
-import { count, duration, shortTime } from "../lib/format.js";
+import { count, duration, shortTime, timeRange } from "../lib/format.js";
 import { runUrl, scheduleUrl } from "../lib/urls.js";
 import { reasonText } from "../parts/sentences.js";
 import { hasEnded, hiddenText, joined, quiet, statusOf } from "../parts/widgets.js";
@@ -50,7 +50,7 @@ function kindOf({ Id: id, Outcome: outcome, run }) {
 
 /** @param {Fire} fire */
 function tipOf({ Instant: first, Until: last, Count: times, Outcome: outcome, run, tries = 1, ...fire }) {
-  const due = times > 1 ? `One of ${count(times, "time")} from ${shortTime(first)} to ${shortTime(last)}` : "";
+  const due = times > 1 ? `One of ${count(times, "time")} from ${timeRange(first, last)}` : "";
   const parts = [
     fire.Id ? (run ? statusOf(run) : "Outcome unknown") : `No run because ${reasonText(fire.Reason)}`,
     tries > 1 && `try ${tries}`,

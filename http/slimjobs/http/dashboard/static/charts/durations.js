@@ -1,7 +1,7 @@
 // The median, the 90th percentile and the maximum of a duration in each step.
 
 import { svg } from "../lib/dom.js";
-import { SECOND, duration, shortTime } from "../lib/format.js";
+import { SECOND, duration, timeRange } from "../lib/format.js";
 import { TIME_STEPS, chart, legend, markLink, roundUp, span, valueAxis } from "./axes.js";
 
 const HEIGHT = 104;
@@ -42,7 +42,7 @@ export function durationsChart(stats, key, urlOf) {
     });
     const tip = `median ${duration(values.P50)}, 90% ${duration(values.P90)}, longest ${duration(values.Max)}`;
     const area = svg("rect", { class: "area", ...span(stats, from, to), y: 0, height: HEIGHT });
-    return markLink(from, urlOf(from, to), `${shortTime(from)} to ${shortTime(to)}\n${tip}`, area, layers);
+    return markLink(from, urlOf(from, to), `${timeRange(from, to)}\n${tip}`, area, layers);
   });
   const summary = `Latest median ${duration(rows.at(-1)[key].P50)}, longest in the period ${duration(longest)}.`;
   return chart(summary, stats, HEIGHT, valueAxis(2 * half, HEIGHT, duration), bars);

@@ -4,7 +4,7 @@
 // The node merges dense marks into a band, which is drawn as a row of strokes and cannot be mistaken for one long run.
 
 import { h, lazy, svg } from "../lib/dom.js";
-import { count, duration, number, shortTime } from "../lib/format.js";
+import { count, duration, number, shortTime, timeRange } from "../lib/format.js";
 import { percentage, positionIn, timeTicks } from "./axes.js";
 import { SIGN_SIZE, sign } from "./due-times.js";
 
@@ -69,7 +69,7 @@ function madeUpText(mark) {
 /** @param {Mark} mark */
 function describe(mark) {
   const start = shortTime(mark.From);
-  const period = `from ${start} to ${shortTime(mark.To)}`;
+  const period = `from ${timeRange(mark.From, mark.To)}`;
   const lead = mark.Kind === "Skipped" ? "No run for " : "";
   if (!mark.Id) return `${lead}${count(mark.Count, KINDS[mark.Kind].noun)} ${period}${madeUpText(mark)}`;
   if (mark.Kind === "Coming") return `Coming at ${start}`;

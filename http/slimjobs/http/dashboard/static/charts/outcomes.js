@@ -1,7 +1,7 @@
 // Stacked bars of how many runs ended in each step, and how.
 
 import { svg } from "../lib/dom.js";
-import { number, shortTime } from "../lib/format.js";
+import { number, timeRange } from "../lib/format.js";
 import { totals } from "../parts/period.js";
 import { chart, legend, markLink, percentage, positionIn, roundUp, span, valueAxis } from "./axes.js";
 
@@ -49,7 +49,7 @@ export function outcomesChart(stats, urlOf, marked) {
     return markLink(
       step.from,
       urlOf(step.from, step.to),
-      `${shortTime(step.from)} to ${shortTime(step.to)}\n${describe(step)}`,
+      `${timeRange(step.from, step.to)}\n${describe(step)}`,
       area,
       parts,
     );

@@ -32,6 +32,10 @@ export const input = (name, attributes) =>
 
 const controlsOf = (form) => [...form.elements].filter((control) => control.name);
 
+/** What is wrong with a control's value before the service has seen it; empty if nothing is. */
+export const ownError = ({ validity, validationMessage }) =>
+  validity.badInput ? "This is incomplete." : validity.customError ? validationMessage : "";
+
 /** Shows the message at a control, or clears it. */
 export function markField(control, message) {
   if (message) control.setAttribute("aria-invalid", "true");
@@ -81,8 +85,8 @@ export function openDialog({ title, action, submit, isDestructive, secondary }, 
     if (form.ariaBusy) return false;
     form.ariaBusy = "true";
     try {
-      const unfinished = controlsOf(form).find((control) => control.validity.badInput);
-      if (unfinished) throw fieldError(unfinished.name, "This is incomplete.");
+      const unreadable = controlsOf(form).find(ownError);
+      if (unreadable) throw fieldError(unreadable.name, ownError(unreadable));
       const message = await run(Object.fromEntries(new FormData(form)));
       showError(form, null);
       if (message) toast(message);
@@ -115,7 +119,11 @@ export function openDialog({ title, action, submit, isDestructive, secondary }, 
     ),
   );
   const dialog = h("dialog", { "aria-labelledby": "dialog-title" }, form);
-  dialog.addEventListener("close", () => dialog.remove());
+  dialog.addEventListener("close", () => {
+    dialog.remove();
+    // The browser returns the focus to the button that opened the form, unless an update has removed that.
+    if (document.activeElement === document.body) document.querySelector("main h1")?.focus({ preventScroll: true });
+  });
   document.body.append(dialog);
   dialog.showModal();
   if (isDestructive) close.focus();

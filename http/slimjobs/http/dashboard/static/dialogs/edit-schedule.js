@@ -8,6 +8,7 @@ import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { fullTime } from "../lib/format.js";
 import { rememberUrl } from "../lib/urls.js";
+import { inputOf } from "../parts/parameters.js";
 import { perform, toast } from "../parts/toasts.js";
 import { button, joined, withLocalTimes } from "../parts/widgets.js";
 import { openDeclaredSchedule } from "./declared-schedule.js";
@@ -20,6 +21,8 @@ import { changedKeys, timesFields, timesOf } from "./schedule-times.js";
  * }} Schedule
  */
 
+const MAX_INPUT_CHARACTERS = 300;
+
 /** The end of the warning about a time that was passed over. A button takes its place. */
 const MAKE_UP_COMMAND = / To make it up: slimjobs .*$/;
 
@@ -28,6 +31,16 @@ const pathOf = ({ Name: job, Id: id }) => `job-schedules/${job}/${id}`;
 
 /** @param {Schedule} schedule */
 export const subjectOf = ({ Name: job, Alias: alias }) => (alias ? `${job}/${alias}` : job);
+
+/**
+ * " with CUSTOMER=17", or null. Without an alias, only the input tells one customer's schedule from another's.
+ *
+ * @param {object} schedule
+ */
+export function withInput(schedule) {
+  const input = inputOf(/** @type {any} */ (schedule), MAX_INPUT_CHARACTERS);
+  return input && [" with ", input];
+}
 
 /** @param {Schedule} schedule */
 const titleOf = (schedule) => `Edit the schedule of ${subjectOf(schedule)}`;
@@ -79,6 +92,7 @@ function openForm(schedule, makeUp) {
   };
   openDialog(
     { title: titleOf(schedule), action: "Save", submit },
+    withInput(schedule) && h("p", null, "It runs", withInput(schedule), "."),
     timesFields(timesOf(schedule)),
     schedule.Paused && h("p", null, "It is paused, and stays so."),
   );

@@ -5,7 +5,7 @@ import { describeSchedule } from "../lib/cron.js";
 import { h, render } from "../lib/dom.js";
 import { fullTime, relative } from "../lib/format.js";
 import { quiet } from "../parts/widgets.js";
-import { field, fieldRow, input, markField } from "./dialog.js";
+import { field, fieldRow, input, markField, ownError } from "./dialog.js";
 
 /** @typedef {{Schedule: string, TimeZone?: string, NotBefore?: string, NotAfter?: string}} Times */
 
@@ -116,8 +116,11 @@ export function timesFields(initial, onPreview) {
     const { content, errors, isValid } = await previewOf(times);
     if (ownTimer !== timer) return; // the viewer has typed again
     render(preview, content);
-    for (const control of controls) markField(control, errors[`/${control.name}`] ?? "");
-    onPreview?.(isValid && !controls.some((control) => control.validity.badInput) ? times : null);
+    for (const control of controls) {
+      const isWrongYear = control.validity.customError;
+      markField(control, isWrongYear ? ownError(control) : (errors[`/${control.name}`] ?? ""));
+    }
+    onPreview?.(isValid && !controls.some(ownError) ? times : null);
   };
   const on = {
     input() {

@@ -1,16 +1,16 @@
 // Adding, pausing, running and removing schedules.
 
-import { create, send } from "../lib/api.js";
+import { create, getJson, send } from "../lib/api.js";
 import { describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { ZONE } from "../lib/format.js";
 import { isExternal, may } from "../lib/service.js";
 import { currentUrl, jobUrl, navigate, scheduleUrl } from "../lib/urls.js";
-import { inputOf } from "../parts/parameters.js";
-import { perform, warn } from "../parts/toasts.js";
-import { button, runLink, scheduleLink, select } from "../parts/widgets.js";
+import { perform, toast, warn } from "../parts/toasts.js";
+import { button, scheduleLink, select } from "../parts/widgets.js";
 import { field, fieldRow, input, openDialog } from "./dialog.js";
-import { openEditSchedule, subjectOf } from "./edit-schedule.js";
+import { openEditSchedule, subjectOf, withInput } from "./edit-schedule.js";
+import { makeUp, triggerSchedule } from "./make-up.js";
 import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
 import { timesFields } from "./schedule-times.js";
 
@@ -19,6 +19,13 @@ const POLICIES = [
   ["Forbid", "Start no new run"],
   ["Replace", "Replace that run"],
 ];
+
+/** Gives a field what the viewer had entered for another job, unless this job does not offer that choice. */
+function refill(control, value) {
+  if (!value || (control.options && ![...control.options].some((option) => option.value === value))) return;
+  control.value = value;
+  control.dispatchEvent(new Event("input", { bubbles: true }));
+}
 
 /** Each of the `jobs` has a `Name` and a `Definition`. If there are several, the form lets the viewer choose. */
 export function openAddSchedule(jobs) {
@@ -41,10 +48,14 @@ export function openAddSchedule(jobs) {
   );
   const inputFields = ({ Definition }) => h("div", { class: "contents" }, overrideFields(Definition, { more }));
   let shownFields = inputFields(first);
+  const typed = new Map();
   const change = (_, { value }) => {
     const previous = shownFields;
+    for (const control of previous.querySelectorAll("[name]")) typed.set(control.name, control.value);
     shownFields = inputFields(jobs.find((job) => job.Name === value));
+    if (previous.querySelector("details").open) shownFields.querySelector("details").open = true;
     previous.replaceWith(shownFields);
+    for (const control of shownFields.querySelectorAll("[name]")) refill(control, typed.get(control.name));
   };
   const names = jobs.map(({ Name }) => [Name, Name]);
   openDialog(
@@ -55,21 +66,39 @@ export function openAddSchedule(jobs) {
   );
 }
 
-/** Triggers a run of a schedule: for now, or to make up for an instant at which it started none. */
-async function triggerRun({ Name: job, Id: id }, instant) {
-  const { Id, Warnings, remark } = await create(`job-schedules/${job}/${id}/run`, { query: { for: instant } });
-  warn(Warnings);
-  return [remark, `Triggered ${job}: `, runLink(job, Id)];
+const pathOf = ({ Name: job, Id: id }) => `job-schedules/${job}/${id}`;
+
+const pauseSchedule = (schedule) =>
+  perform(pathOf(schedule), async () => {
+    await send("POST", `${pathOf(schedule)}/pause`);
+    return "The schedule is paused.";
+  });
+
+/** Resuming succeeds also for a schedule that will start nothing, so this reads what has become of it. */
+export const resumeSchedule = (schedule) =>
+  perform(pathOf(schedule), async () => {
+    await send("POST", `${pathOf(schedule)}/resume`);
+    const resumed = await getJson(pathOf(schedule)).catch(() => ({}));
+    const obstacle = resumed.Ended ? "has ended." : resumed.CannotRun && `cannot run: ${resumed.CannotRun}`;
+    if (!obstacle) return "The schedule is resumed.";
+    toast(`The schedule is resumed, but it ${obstacle}`, "waiting", true);
+  });
+
+/** If the response to an earlier try was lost, the schedule is gone already. That is what the viewer wanted. */
+async function removeSchedule(schedule) {
+  try {
+    await send("DELETE", pathOf(schedule));
+    return "The schedule is removed.";
+  } catch (error) {
+    if (error.problem?.type !== "urn:slimjobs:problem:unknown-schedule") throw error;
+    return "The schedule was already removed.";
+  }
 }
 
-export const runSchedule = (schedule, instant) =>
-  perform(`run ${schedule.Id} ${instant}`, () => triggerRun(schedule, instant));
-
 function openRunNow(schedule) {
-  const ownInput = inputOf(schedule, 300);
   openDialog(
-    { title: `Run ${subjectOf(schedule)} now?`, action: "Run now", submit: () => triggerRun(schedule) },
-    h("p", null, "This starts an extra run", ownInput && [" with ", ownInput], ". It belongs to no scheduled time."),
+    { title: `Run ${subjectOf(schedule)} now?`, action: "Run now", submit: () => triggerSchedule(schedule) },
+    h("p", null, "This starts an extra run", withInput(schedule), ". It belongs to no scheduled time."),
     h("p", null, "If it succeeds, earlier missing times count as done, unless the job has CatchUpSeconds."),
     h("p", null, `The schedule stays as it is: ${describeSchedule(schedule)}.`),
   );
@@ -79,25 +108,20 @@ function openRunNow(schedule) {
 export function scheduleButtons(schedule, kind) {
   const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
   if (!(isExternal() ? schedule.Owner === "(external)" : may("operate"))) return [];
-  const path = `job-schedules/${job}/${id}`;
   const subject = subjectOf(schedule);
-  const edit = () => openEditSchedule(schedule, (instant) => runSchedule(schedule, instant));
-  const toggle = () =>
-    perform(path, async () => {
-      await send("POST", `${path}/${isPaused ? "resume" : "pause"}`);
-      return isPaused ? "The schedule fires again." : "The schedule is paused.";
-    });
+  const edit = () => openEditSchedule(schedule, (instant) => makeUp(schedule, instant));
+  const toggle = () => (isPaused ? resumeSchedule : pauseSchedule)(schedule);
   const submit = async () => {
-    await send("DELETE", path);
+    const message = await removeSchedule(schedule);
     const isOnItsPage = [id, schedule.Alias].some((name) => name && `#${currentUrl().path}` === scheduleUrl(job, name));
     if (isOnItsPage) navigate(jobUrl(job));
-    return "The schedule is removed.";
+    return message;
   };
   const remove = () =>
     openDialog(
       { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
-      h("p", null, `${subject}: ${describeSchedule(schedule)}. Its past runs stay in the history.`),
-      h("p", null, "Any times that it is missing are given up."),
+      h("p", null, `${subject}: ${describeSchedule(schedule)}`, withInput(schedule), "."),
+      h("p", null, "Its past runs stay in the history. Any times that it is missing are given up."),
     );
   const named = (text, click, key) =>
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${subject}` });

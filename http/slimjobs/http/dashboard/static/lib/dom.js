@@ -84,7 +84,10 @@ function patch(current, wanted) {
   const { value, checked } = wanted;
   if (!wanted.hasAttribute("data-unmanaged")) patchChildren(current, wanted);
   if (current.type === "checkbox") current.checked = checked;
-  else if (hasNewValue && current.value !== value) current.value = value;
+  else if (hasNewValue && current.value !== value) {
+    current.value = value;
+    current.setCustomValidity?.("");
+  }
 }
 
 /** The children by their key, or by their name and their position among the others of that name. */

@@ -66,6 +66,12 @@ export function mostDated(times) {
   return ofOtherDays.find((ms) => new Date(ms).getFullYear() !== today.getFullYear()) ?? ofOtherDays[0];
 }
 
+/** The `shortTime` of each of these times, all in one form: if one needs its date or year, all get it. */
+export const shortTimes = (...times) => times.map((ms) => shortTime(ms, mostDated(times)));
+
+/** "Mar 1 04:30:00 to Mar 4 10:00:04" */
+export const timeRange = (from, to) => shortTimes(from, to).join(" to ");
+
 /** "Mon 2026-03-02 14:05:09 UTC+1" */
 export const fullTime = (ms) => `${weekdays.format(ms)} ${isoDate(new Date(ms))} ${clock(ms)} ${offset(ms)}`;
 

@@ -45,9 +45,9 @@ export const isUnreachable = (member) =>
   member.Name !== service.cluster.Leader && !(member.LastContactMs >= 0 && member.LastContactMs < UNREACHABLE_MS);
 
 /**
- * Dispatches "redraw" and "refresh" for the router, "changed" for a new `state` or `index`, "identified" as soon as
- * `service.caller` is set, "forgotten" when the token and that caller are gone, and then "expired" if that is because
- * the service has stopped accepting the token.
+ * Dispatches "redraw" and "refresh" for the router, "refresh" also for a new `state`, "changed" for a new `index`,
+ * "identified" as soon as `service.caller` is set, "forgotten" when the token and that caller are gone, and then
+ * "expired" if that is because the service has stopped accepting the token.
  */
 export const signals = new EventTarget();
 
@@ -130,10 +130,11 @@ function accept({ state, index = service.index, date }) {
     service.seenAt = now();
   }
   if (state === service.state && index === service.index) return;
-  if (state !== service.state) checked.clusterInterval = undefined;
+  const isNewState = state !== service.state;
+  if (isNewState) checked.clusterInterval = undefined;
   Object.assign(service, { state, index });
   allowStaleReads(state === "leaderless");
-  signals.dispatchEvent(new Event("changed"));
+  signals.dispatchEvent(new Event(isNewState ? "refresh" : "changed"));
 }
 
 const watch = new LogWatch(accept, doubtCaller);
@@ -147,5 +148,8 @@ export async function updateService() {
   if (service.state !== "connecting") updateCluster();
 }
 
-/** Ends the wait for changes, until the next update. */
-export const pauseService = () => watch.pause();
+/** Ends the wait for changes, until the next update. Meanwhile the page cannot know that the service is live. */
+export function pauseService() {
+  watch.pause();
+  if (service.state === "live") service.state = "connecting";
+}

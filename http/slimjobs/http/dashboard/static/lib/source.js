@@ -33,6 +33,8 @@ export class Source {
   #restUntil = 0;
   #isLoading = false;
   #isOutdated = true;
+  /** Whether a read that began after the last `invalidate` has succeeded. */
+  isCurrent = false;
 
   /**
    * @param {() => Promise<T>} load
@@ -56,6 +58,7 @@ export class Source {
   /** Makes the next update read, however recent the last one was. */
   invalidate() {
     this.#isOutdated = true;
+    this.isCurrent = false;
   }
 
   /** Reads if that is due, now that the log ends at `index`. Returns whether it did. */
@@ -69,6 +72,7 @@ export class Source {
     [this.#isLoading, this.#isOutdated, this.#index] = [true, false, index];
     try {
       [this.value, this.error] = [await this.#load(), undefined];
+      this.isCurrent = !this.#isOutdated;
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       if (error instanceof InterruptedError) {

@@ -30,7 +30,8 @@ import { runsWithIds } from "./run-ids.js";
  * @property {number} [tries] the number of runs up to that one
  *
  * @typedef {{Id: string, Name: string, Schedule: string, TimeZone: string, Paused: boolean,
- *   NextExecutionTimestamp: number, NotBefore?: string, NotAfter?: string, Ended?: boolean}} Schedule
+ *   NextExecutionTimestamp: number, NotBefore?: string, NotAfter?: string, Ended?: boolean,
+ *   CannotRun?: string}} Schedule
  */
 
 /** Each further try costs a request. After so many, a due time shows the last try that was read. */

@@ -6,12 +6,21 @@ import { count, duration, number, SECOND } from "../lib/format.js";
 import { may } from "../lib/service.js";
 import { ALL_POOL, describeRestriction, slotsMeter } from "./jobs.js";
 import { pageButtons, pageOf } from "./paging.js";
-import { badge, button, card, jobLink, joined, quiet, table } from "./widgets.js";
+import { badge, button, card, jobLink, joined, notice, quiet, table } from "./widgets.js";
 
 const PAGE_SIZE = 10;
 const MAX_NAMED_JOBS = 10;
 
-export const describePoolPause = (pool) => [`The pool ${pool.Name} `, describeRestriction(pool.Pause)];
+const describePoolPause = (pool) => [`The pool ${pool.Name} `, describeRestriction(pool.Pause)];
+
+/** A notice for each pause that keeps a job's runs from starting. It takes `GET /jobs/status` for that job. */
+export function pauseNotices({ Definitions: [job], Pools: pools = [] }) {
+  const paused = pools.filter((pool) => pool.Pause && pool.Jobs.includes(job?.Name));
+  return [
+    job?.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
+    ...paused.map((pool) => notice(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
+  ].filter(Boolean);
+}
 
 function pauseButton(pool) {
   const [text, act] = pool.Pause ? ["Resume", resumePool] : ["Pause", openPoolPause];

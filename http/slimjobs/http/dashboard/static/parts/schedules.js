@@ -1,11 +1,12 @@
 // Schedules in a table, and the next instants and the ledger of one.
 
 import { DUE_TIMES_SHOWN, dueTimesStrip } from "../charts/due-times.js";
+import { makeUp } from "../dialogs/make-up.js";
 import { instantList, nextInstants } from "../dialogs/schedule-times.js";
-import { runSchedule, scheduleButtons } from "../dialogs/schedules.js";
+import { scheduleButtons } from "../dialogs/schedules.js";
 import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
-import { count, duration, fullTime } from "../lib/format.js";
+import { count, duration, fullTime, now, shortTimes } from "../lib/format.js";
 import { may } from "../lib/service.js";
 import { runUrl, scheduleUrl } from "../lib/urls.js";
 import { addRuns, latestDueTimes, loadFires } from "./due-times.js";
@@ -36,8 +37,13 @@ const OUTCOMES = { Fired: "On time", Late: "Triggered late", Skipped: "No run", 
 export const sourceName = ({ Source: source }) => (source === "Api" ? "API" : source);
 
 /** Says why a schedule starts no runs, if it starts none. */
-export const scheduleBadge = (schedule) =>
-  schedule.Ended ? badge("Ended") : schedule.Paused && badge("Paused", "waiting");
+export const scheduleBadge = ({ Ended, Paused, CannotRun }) =>
+  Ended ? badge("Ended") : [Paused && badge("Paused", "waiting"), CannotRun && badge("Cannot run", "bad")];
+
+function nextCell({ Paused, Ended, CannotRun, NextExecutionTimestamp: next }) {
+  if (CannotRun && !Ended) return quiet(CannotRun);
+  return !Paused && next >= 0 && [time(next), " ", quiet(ago(next))];
+}
 
 /** The schedules, each with its latest `dueTimes`. That takes a request for each, and a few for the runs of all. */
 export async function withDueTimes(schedules) {
@@ -84,15 +90,11 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
       },
       { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
       { title: "Last", kind: "wraps", cell: lastCell },
-      {
-        title: "Next",
-        kind: "wraps",
-        cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))],
-      },
+      { title: "Next", kind: "wraps", cell: nextCell },
       {
         title: "Source",
         kind: "text optional source",
-        cell: (each) => [sourceName(each), each.Owner && [" ", quiet(`by ${each.Owner}`)]],
+        cell: (each) => [sourceName(each), each.Owner && [" ", quiet(`owned by ${each.Owner}`)]],
       },
       { title: "Actions", kind: "controls wraps", cell: (each) => buttons(scheduleButtons(each, "small")) },
     ],
@@ -110,24 +112,39 @@ export async function loadInstants(schedule, nextCount) {
   return { schedule, next, fires, errors: await loadErrors(failed.map(({ run }) => run.Id)) };
 }
 
-export const nextList = ({ schedule, next }) => [
-  schedule.Paused && next.length > 0 && note("These get no run while it is paused."),
-  schedule.NotAfter && !next.length ? note("None. The schedule has ended.") : instantList(next),
-];
+/** With `isHeld`, the job's queue or one of its pools is paused. */
+export function nextList({ schedule, next }, isHeld) {
+  if (schedule.NotAfter && !next.length) return note("None. The schedule has ended.");
+  if (schedule.CannotRun) return note("None. The schedule cannot run: ", schedule.CannotRun);
+  const remark = schedule.Paused
+    ? "These get no run while it is paused."
+    : isHeld && "These are queued, but do not start during the pause.";
+  return [remark && note(remark), instantList(next)];
+}
+
+/** The service records the times of a pause when it ends. Until then, the schedule's next time is the first of them. */
+function openPause({ Paused, NextExecutionTimestamp: first }) {
+  return Paused && first >= 0 && first <= now() ? [{ Instant: first, Outcome: "Skipped", isOpen: true }] : [];
+}
+
+/** A schedule keeps no past times through a restore, nor through an edit of its declaration. */
+function whyNoFires({ Paused, LastExecutionTimestamp: firedAt, LastOutcome: last, NextExecutionTimestamp: next }) {
+  if (firedAt >= 0) return ["It last triggered a run for ", time(firedAt), ", before an edit or a restore."];
+  return last || (Paused && next < 0) ? "No past time is recorded." : "It has not been due yet.";
+}
 
 function fireDetail(fire) {
+  if (fire.isOpen) return "because the schedule is paused, nor for any time since";
   const late = fire.Outcome === "Late" && `by ${duration(fire.LateMilliseconds)}`;
   const reason = fire.Reason && `because ${reasonText(fire.Reason)}`;
-  return joined(
-    [late, reason, fire.Count > 1 && [`${count(fire.Count, "time")} until `, time(fire.Until)]],
-    ", ",
-  );
+  const until = time(fire.Until, () => shortTimes(fire.Instant, fire.Until)[1]);
+  return joined([late, reason, fire.Count > 1 && [`${count(fire.Count, "time")} until `, until]], ", ");
 }
 
 function makeUpButton(schedule, { Instant: instant, Count: times }, fires) {
-  if (!may("operate") || times > 1 || fires.some((other) => other.Id && other.Instant === instant)) return null;
+  if (!may("operate") || times !== 1 || fires.some((other) => other.Id && other.Instant === instant)) return null;
   const options = { kind: "small", label: `Make up: ${fullTime(instant)}` };
-  return button("Make up", () => runSchedule(schedule, instant), options);
+  return button("Make up", () => makeUp(schedule, instant), options);
 }
 
 export const ledgerTable = ({ schedule, fires, errors }) =>
@@ -152,7 +169,7 @@ export const ledgerTable = ({ schedule, fires, errors }) =>
           fire.Id ? runLink(schedule.Name, fire.run?.Id ?? fire.Id) : makeUpButton(schedule, fire, fires),
       },
     ],
-    fires,
+    [...openPause(schedule), ...fires],
     (fire) => fire.Instant,
-    "It has not been due yet.",
+    whyNoFires(schedule),
   );

@@ -1,9 +1,9 @@
 // A sentence for each type of event.
 
-import { attemptReasonText, timeoutText } from "../lib/causes.js";
+import { attemptReasonText, attemptsInWords, timeoutText } from "../lib/causes.js";
 import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
-import { count, shortTime } from "../lib/format.js";
+import { count, shortTime, timeRange } from "../lib/format.js";
 import { callerName, joined, quiet, withLocalTimes } from "./widgets.js";
 
 const TONES = { RunSucceeded: "good", JobRecovered: "good", RunFailed: "bad", JobOverdue: "bad" };
@@ -35,8 +35,9 @@ function runFailed(event, run) {
   if (event.Reason === "Cancelled") return "The run was cancelled";
   const timeout = timeoutText(event, run);
   if (timeout) return `The run ${timeout} (${event.Reason})`;
-  // "attempt 2 failed: Error" would say "failed" twice.
-  const [, attempt, cause] = event.Detail?.match(/^(the only attempt|attempt \d+) failed(.*)/s) ?? [];
+  // "attempt 2 failed" would say "failed" twice.
+  const detail = attemptsInWords(event.Detail ?? "");
+  const [, attempt, cause] = detail.match(/^(the only attempt|the last of \d+ attempts|attempt \d+) failed(.*)/s) ?? [];
   return attempt ? `The run failed in ${attempt}${cause}` : `The run failed${why(event)}`;
 }
 
@@ -146,7 +147,7 @@ const SENTENCES = {
   MemberDropped: (event) => `The node ${event.Name} was removed`,
   LeaderTransferRequested: (event) => `The node ${event.Leader} was asked to hand the lead to ${event.To}`,
   LevelRaised: () => "The features that all nodes support were turned on",
-  ClockReset: (event) => `The clock was set back from ${shortTime(event.From)} to ${shortTime(event.To)}`,
+  ClockReset: (event) => `The clock was set back from ${timeRange(event.From, event.To)}`,
   Checkpoint: () => "The nodes saved their state",
   CheckpointAgreed: () => "The nodes agreed on their saved state",
   HistoryDropped: (event) => `The node ${event.Name} dropped old history`,

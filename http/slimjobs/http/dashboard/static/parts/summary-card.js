@@ -61,16 +61,20 @@ export async function loadOutcome(job) {
   return { last: (await withErrors([last]))[0], success, failedItem: items.find((item) => item.error) };
 }
 
-/** @param {Schedules} schedules */
-function when({ total, next, shown }) {
+/**
+ * @param {Schedules} schedules
+ * @param {boolean} isHeld the job's queue or one of its pools is paused
+ */
+function when({ total, next, shown }, isHeld) {
   /** @param {Schedule} schedule */
   const inWords = (schedule) => {
     const input = inputOf(/** @type {any} */ (schedule), MAX_INPUT_CHARACTERS);
-    const remark = schedule.Ended ? " (ended)" : schedule.Paused && " (paused)";
+    const remark = schedule.Ended ? " (ended)" : schedule.Paused ? " (paused)" : schedule.CannotRun && " (cannot run)";
     return [describeSchedule(schedule), input && [" with ", input], next !== null && remark];
   };
   const words = total > MAX_SCHEDULES_NAMED ? count(total, "schedule") : joined(shown.map(inWords), "; ");
-  if (next !== null) return [words, " ", quiet("· next ", ago(next))];
+  if (next !== null) return [words, " ", quiet("· next ", ago(next), isHeld && ", but no run starts during the pause")];
+  if (shown.some((each) => each.CannotRun && !each.Ended)) return [words, " ", badge("Cannot run", "bad")];
   if (shown.some((each) => each.Paused && !each.Ended)) return [words, " ", badge("Paused", "waiting")];
   return [words, " ", shown.every((each) => each.Ended) && badge(total > shown.length ? "Paused or ended" : "Ended")];
 }
@@ -97,8 +101,9 @@ const itemText = (item) =>
  * @param {Schedules | undefined} schedules
  * @param {Run[] | undefined} runs the latest runs, including those that have not ended
  * @param {{value?: Outcome, error?: Error}} outcome a source of `loadOutcome`
+ * @param {boolean} isHeld see `when`
  */
-export function summaryCard({ Definition: definition, Removed: isRemoved }, schedules, runs, outcome) {
+export function summaryCard({ Definition: definition, Removed: isRemoved }, schedules, runs, outcome, isHeld) {
   const { last, success, failedItem } = outcome.value ?? {};
   const program = command([...definition.Command, ...definition.Args], MAX_COMMAND_CHARACTERS);
   const canRun = !isRemoved && Boolean(program || definition.Image || isGroup(definition));
@@ -112,7 +117,7 @@ export function summaryCard({ Definition: definition, Removed: isRemoved }, sche
     facts([
       isGroup(definition) ? ["Runs", ["A group of ", members || "other jobs"]] : ["Command", program],
       ["Image", definition.Image && h("code", null, definition.Image)],
-      ["Starts", schedules?.total ? when(schedules) : schedules && canRun && "When it is triggered"],
+      ["Starts", schedules?.total ? when(schedules, isHeld) : schedules && canRun && "When it is triggered"],
       ["Now", current && [status(statusOf(current)), " since ", linkAt(current, current.StartTimestamp)]],
       ["Last run", last ? joined([RUN_COLUMNS.status.cell(last), ending(last)], " · ") : quiet(none)],
       ["Failed item", failedItem && itemText(failedItem)],

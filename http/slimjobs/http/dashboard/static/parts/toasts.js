@@ -2,6 +2,7 @@
 
 import { ApiError } from "../lib/api.js";
 import { h } from "../lib/dom.js";
+import { keepingFocus } from "../lib/focus.js";
 import { doubtCaller, refresh } from "../lib/service.js";
 import { button, icon } from "./widgets.js";
 
@@ -11,11 +12,12 @@ const MAX_SHOWN = 3;
 /** Shows a message. One about an error stays until it is dismissed. */
 export function toast(content, tone = "good", stays = tone === "bad") {
   const list = document.getElementById("toasts");
-  const dismiss = button("×", () => item.remove(), { kind: "plain", label: "Dismiss" });
+  const remove = () => keepingFocus(() => item.remove());
+  const dismiss = button("×", remove, { kind: "plain", label: "Dismiss" });
   const item = h("div", { class: "toast" }, h("span", { class: tone }, icon(tone)), h("p", null, content), dismiss);
   list.append(item);
   if (list.children.length > MAX_SHOWN) list.firstChild.remove();
-  if (!stays) setTimeout(() => item.remove(), SHOWN_MS);
+  if (!stays) setTimeout(remove, SHOWN_MS);
   return item;
 }
 

@@ -24,13 +24,15 @@ const TONES = {
   Finishing: "busy",
   Queued: "waiting",
   Restarting: "waiting",
+  Stopping: "waiting",
 };
 
 export const icon = (name) =>
   svg("svg", { class: "icon", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
 
 /** The word for the state of a run. It is the `Status`, unless that alone would mislead. */
-export function statusOf({ Status: word, Reason: reason, Attempts: attempts }) {
+export function statusOf({ Status: word, Reason: reason, Attempts: attempts, Stopping: isStopping }) {
+  if (isStopping) return "Stopping";
   if (word === "Failed" && reason === "Cancelled") return "Cancelled";
   if (word === "Deleted" && reason === "OutcomeUnknown") return "Unknown";
   if (word === "Pending" && attempts > 0) return reason === "Completed" ? "Finishing" : "Restarting";
@@ -59,9 +61,13 @@ export const scheduleLink = (job, id, text) => h("a", { class: !text && "id", hr
 export const joined = (items, separator = " ") =>
   items.filter(Boolean).flatMap((item, index) => (index ? [separator, item] : [item]));
 
+/** A text whose lines break between words, and not at the hyphens of `--to` or `2026-03-01`. */
+export const wholeWords = (text) =>
+  text.split(/(?<!\S)([^\s-]*-\S+)/).map((part, index) => (index % 2 ? h("span", { class: "word" }, part) : part));
+
 /** Words as a shell would take them. */
 export const command = (words, length = Infinity) =>
-  words?.length ? h("code", null, shorten(joinWords(words), length)) : null;
+  words?.length ? h("code", null, wholeWords(shorten(joinWords(words), length))) : null;
 
 /** A time, with all of it in a tooltip. */
 export const time = (ms, format = shortTime) =>
@@ -82,10 +88,12 @@ export function updateTimes(root) {
 }
 
 /** A message of the service, with its times in the viewer's zone. The value of a command's option stays as it is. */
-export const withLocalTimes = (message) =>
+export const withLocalTimes = (message) => message && withOneFormOfDate(splitAtTimes(message));
+
+const splitAtTimes = (message) =>
   message
-    ?.split(/(?<= )(?<!--[\w-]+ )(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?\+00:00)/)
-    .map((part, index) => (index % 2 && time(Date.parse(part))) || part);
+    .split(/(?<= )(?<!--[\w-]+ )(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?\+00:00)/)
+    .map((part, index) => (index % 2 && time(Date.parse(part))) || (part.includes(" --") ? wholeWords(part) : part));
 
 export function callerName(caller) {
   if (!caller) return "";
@@ -130,7 +138,7 @@ export const card = (title, aside, ...children) =>
   h(
     "section",
     { class: "card", key: title, "aria-label": title },
-    h("header", null, h("h2", null, title), aside),
+    h("header", null, h("h2", { tabindex: -1 }, title), aside),
     children,
   );
 
@@ -177,15 +185,17 @@ function opening(url) {
 
 const cellOf = ({ title, kind, cell }, row) => h("td", { key: title, class: kind, "data-label": title }, cell(row));
 
-/** Gives the times in a column's cells one form: if one of them needs its date or year, all get it. */
-function withOneFormOfDate(cells) {
+/** Gives the times in a sentence or a column one form: if one of them needs its date or year, all get it. */
+export function withOneFormOfDate(parts) {
   const instant = (element) => Date.parse(element.dateTime);
-  const times = cells
-    .flatMap((cell) => [...cell.querySelectorAll("time")])
+  const times = parts
+    .flat(Infinity)
+    .filter((part) => part instanceof Element)
+    .flatMap((part) => (part.matches("time") ? part : [...part.querySelectorAll("time")]))
     .filter((element) => element.textContent === shortTime(instant(element)));
   const formOf = mostDated(times.map(instant));
   for (const element of times) element.textContent = shortTime(instant(element), formOf);
-  return cells;
+  return parts;
 }
 
 function tableOf(shownColumns, rowElements) {

@@ -1,6 +1,6 @@
 // `#changes`: who changed definitions, schedules, queues and the cluster, and how.
 
-import { getPage } from "../lib/api.js";
+import { getNewPage } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { may } from "../lib/service.js";
 import { Source } from "../lib/source.js";
@@ -20,8 +20,10 @@ import {
 import { loaded, pageHeader } from "../parts/widgets.js";
 
 export function changesView(query) {
-  const filter = filterOf(query, ["job", "kind", "caller", "from", "to"]);
-  const page = new Source(() => getPage("changes", { ...filter, limit: PAGE_SIZE, continue: query.continue }));
+  const filter = filterOf(query, ["job", "kind", "schedule", "caller", "from", "to"]);
+  const [, job, schedule] = query.schedule?.match(/^([^/]+?) *\/ *(.+)$/) ?? []; // as the column "Of" shows it
+  if (job) Object.assign(filter, { job, schedule });
+  const page = new Source(() => getNewPage("changes", { ...filter, limit: PAGE_SIZE, continue: query.continue }));
   const jobs = jobFilter(query);
   const kinds = ["Definition", "Schedule", "Queue", ...(may("admin") ? ["Pool", "Member", "Cluster"] : [])];
 
@@ -35,6 +37,7 @@ export function changesView(query) {
         query,
         kinds.map((kind) => [kind, kind]),
       ),
+      textFilter("Schedule", "schedule", query, "Job/alias, or id"),
       may("admin") && textFilter("Caller", "caller", query, "Anyone"),
       timeFilter("From", "from", query),
       timeFilter("To", "to", query),
@@ -43,7 +46,7 @@ export function changesView(query) {
     h(
       "section",
       { class: "card", "aria-label": "Results" },
-      loaded(page, ({ items, next }) => [changesTable(items, true), pager(query.continue, next)]),
+      loaded(page, ({ items, next }) => [changesTable(items), pager(query.continue, next)]),
     ),
   ];
 

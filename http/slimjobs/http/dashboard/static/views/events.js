@@ -1,16 +1,16 @@
 // `#events`: the end of the event log.
 
-import { bodyOf, read } from "../lib/api.js";
+import { bodyOf, getJson, getNewJson, read } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { service } from "../lib/service.js";
+import { isExternal, service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { absence } from "../parts/absence.js";
 import { eventSentence } from "../parts/sentences.js";
-import { jobLink, pageHeader, runLink, table, time } from "../parts/widgets.js";
+import { jobLink, joined, pageHeader, runLink, scheduleLink, table, time } from "../parts/widgets.js";
 
 const MAX_EVENTS = 100;
 const MAX_RECORDS = 60;
-const MAX_READ_EVENTS = 2000; // one record can have 10,000 events
+const MAX_READ_EVENTS = 1000; // in one request. A record can have many more
 const HIDDEN = new Set([
   "RunBound",
   "PodChosen",
@@ -24,29 +24,68 @@ const HIDDEN = new Set([
 
 const recordOf = (event) => parseInt(event.Index);
 
+const subject = ({ Job: job, Schedule: id, Alias: alias }) =>
+  job && joined([jobLink(job), id && scheduleLink(job, id, alias)], " / ");
+
 const COLUMNS = [
   { title: "Time", kind: "plain", cell: (event) => time(event.At) },
-  { title: "Job", kind: "plain name", cell: (event) => event.Job && jobLink(event.Job) },
+  { title: "Of", kind: "text plain", cell: subject },
   { title: "Event", kind: "text plain", cell: eventSentence },
   { title: "Run", kind: "plain run-id", cell: (event) => event.Job && event.Id && runLink(event.Job, event.Id) },
 ];
 
+async function readEvents(from) {
+  const response = await read("events", { from, limit: MAX_READ_EVENTS }).catch((error) =>
+    error.status === 410 ? null : Promise.reject(error),
+  );
+  const lines = response ? (await bodyOf(response, "text")).split("\n").filter(Boolean) : [];
+  return lines.map((line) => JSON.parse(line));
+}
+
+/**
+ * The newest events of the records from `first` to `last`, the newest first. The service only reads forwards.
+ * So if they do not fit into one response, the later half comes first, and only a single record is read to its end.
+ */
+async function newestEvents(first, last) {
+  let events = [];
+  let from = first;
+  do {
+    const page = await readEvents(from);
+    const shown = page.filter((event) => recordOf(event) <= last && !HIDDEN.has(event.Type));
+    events = [...shown.reverse(), ...events].slice(0, MAX_EVENTS);
+    if (page.length < MAX_READ_EVENTS || recordOf(page.at(-1)) > last) return events;
+    from = page.at(-1).Index.replace(/\d+$/, (position) => Number(position) + 1);
+  } while (first === last);
+  const middle = Math.ceil((first + last) / 2);
+  const later = await newestEvents(middle, last);
+  return later.length < MAX_EVENTS ? [...later, ...(await newestEvents(first, middle - 1))] : later;
+}
+
+/** Only the event that adds a schedule has its alias. A removed one has it only in the history. */
+async function readAlias({ Type: type, Job: job, Schedule: id, Alias: alias }) {
+  if (type === "ScheduleAdded" || isExternal()) return alias;
+  if (type !== "ScheduleRemoved") return (await getJson(`job-schedules/${job}/${id}`)).Alias;
+  return (await getNewJson("changes", { job, schedule: id, limit: 1 }))[0]?.Alias;
+}
+
 export function eventsView() {
   let seen = 0;
+  const aliases = new Map(); // an id keeps its alias for ever
+
+  async function withAlias(event) {
+    if (!event.Job || !event.Schedule) return event;
+    if (!aliases.has(event.Schedule)) aliases.set(event.Schedule, readAlias(event).catch(() => undefined));
+    return { ...event, Alias: await aliases.get(event.Schedule) };
+  }
+
   const source = new Source(async () => {
     const end = service.index;
     const known = end < seen ? [] : (source.value ?? []); // a shorter log is another one
     if (end === seen) return known;
     const from = Math.max(end < seen ? 0 : seen, end - MAX_RECORDS) + 1;
-    const response = await read("events", { from, limit: MAX_READ_EVENTS }).catch((error) =>
-      error.status === 410 ? null : Promise.reject(error),
-    );
-    const lines = response ? (await bodyOf(response, "text")).split("\n").filter(Boolean) : [];
-    const fresh = lines
-      .map((line) => JSON.parse(line))
-      .filter((event) => recordOf(event) <= end && !HIDDEN.has(event.Type));
+    const fresh = await Promise.all((await newestEvents(from, end)).slice(0, MAX_EVENTS).map(withAlias));
     seen = end;
-    return [...fresh.reverse(), ...known].slice(0, MAX_EVENTS);
+    return [...fresh, ...known].slice(0, MAX_EVENTS);
   });
 
   const draw = () => [

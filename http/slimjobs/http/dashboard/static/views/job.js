@@ -9,15 +9,15 @@ import { h } from "../lib/dom.js";
 import { SECOND, count } from "../lib/format.js";
 import { may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { changesUrl, queryString, runsUrl } from "../lib/urls.js";
-import { changesTable } from "../parts/changes.js";
+import { queryString, runsUrl } from "../lib/urls.js";
+import { changesCard, changesSource } from "../parts/changes.js";
 import { definitionFacts } from "../parts/definition.js";
 import { descriptionOf } from "../parts/description.js";
 import { withErrors } from "../parts/errors.js";
 import { jobStatistics } from "../parts/job-statistics.js";
 import { DEFAULT_JOB, canTrigger, describeLapse, describeRestriction, jobBadges } from "../parts/jobs.js";
 import { missingWork } from "../parts/missing-work.js";
-import { describePoolPause } from "../parts/pools.js";
+import { pauseNotices } from "../parts/pools.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { schedulesTable, withDueTimes } from "../parts/schedules.js";
 import { startersCard } from "../parts/starters.js";
@@ -115,12 +115,12 @@ export function jobView(query, name) {
   const outcome = new Source(() => loadOutcome(name));
   const missing = missingWork(name);
   const schedules = new Source(() => loadSchedules(name), 4 * SECOND);
-  const changes = new Source(() => getJson("changes", { job: name, limit: 8 }), 4 * SECOND);
+  const changes = changesSource({ job: name });
 
   function draw() {
     const [job] = state.value.Definitions;
     const { unstarted } = state.value;
-    const pausedPools = (state.value.Pools ?? []).filter((pool) => pool.Pause && pool.Jobs.includes(job.Name));
+    const pauses = pauseNotices(state.value);
     const { run, status, error, args, caller, day, triggered, waited, ran } = RUN_COLUMNS;
     const runsCard = card(
       "Runs",
@@ -143,17 +143,16 @@ export function jobView(query, name) {
         ),
       job.Name !== name && defaultNotice(job, changes.value),
       job.OverdueSinceTimestamp >= 0 && notice("overdue", "bad", describeLapse(job)),
-      job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
-      ...pausedPools.map((pool) => notice(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
+      pauses,
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
       unstartedNotice(unstarted),
-      summaryCard(job, schedules.value, runs.value, outcome),
+      summaryCard(job, schedules.value, runs.value, outcome, pauses.length > 0),
       missing.draw(),
       startersCard(state.value.StartedBy),
       schedules.value?.total ? cards : cards.toReversed(),
       runs.value?.length !== 0 && statistics.draw({ ...job, Unstarted: unstarted.total }, state.value.Pools),
       withAside(
-        card("Changes", link(changesUrl({ job: name }), "All changes"), loaded(changes, changesTable)),
+        changesCard(changes, { job: name }),
         card("Definition", quiet(`Source: ${job.Source}`), definitionFacts(job.Definition)),
       ),
     ];

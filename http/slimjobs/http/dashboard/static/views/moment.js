@@ -26,6 +26,7 @@ import {
 } from "../parts/widgets.js";
 
 const MAX_RUNS = 25;
+const CLOCK_TOLERANCE_MS = 5 * SECOND; // the page does not correct a smaller error of the viewer's clock
 const STEPS = [
   ["−1 h", -HOUR],
   ["−1 min", -MINUTE],
@@ -40,9 +41,13 @@ export function momentView(query) {
   const at = given >= 0 ? given : now();
   const period = periodOf(query);
   const momentUrl = (time) => urlWith({ time: Math.max(0, Math.min(time, now())) });
-  const counts = new Source(() => getPage("jobs/at", { time: at }), MINUTE);
-  const running = new Source(() => getJson("runs", { activeAt: at, limit: MAX_RUNS }).then(withErrors), 10 * SECOND);
-  const queued = new Source(() => getJson("runs", { queuedAt: at, limit: MAX_RUNS }).then(withErrors), 10 * SECOND);
+  // This is decided once, but only at the first read: by then the page has the service's clock.
+  let verdict;
+  const isFuture = () => (verdict ??= given > now() + CLOCK_TOLERANCE_MS);
+  const ofPast = (load, intervalMs) => new Source(async () => (isFuture() ? null : load()), intervalMs);
+  const counts = ofPast(() => getPage("jobs/at", { time: at }), MINUTE);
+  const running = ofPast(() => getJson("runs", { activeAt: at, limit: MAX_RUNS }).then(withErrors), 10 * SECOND);
+  const queued = ofPast(() => getJson("runs", { queuedAt: at, limit: MAX_RUNS }).then(withErrors), 10 * SECOND);
   const stats = statsSource(
     period,
     { sum: "jobs" },
@@ -50,7 +55,7 @@ export function momentView(query) {
   );
 
   function picker() {
-    const submit = (_, { elements: { time } }) => time.value && navigate(momentUrl(timeOf(time)));
+    const submit = (_, { elements: { time } }) => time.value && navigate(urlWith({ time: Math.max(0, timeOf(time)) }));
     return h(
       "form",
       { class: "filters", on: { submit } },
@@ -96,7 +101,13 @@ export function momentView(query) {
     return table(shown, jobs, (each) => each.Job, absence("All jobs were idle."));
   }
 
-  const draw = () => [
+  const drawRefusal = () => [
+    pageHeader("Time travel"),
+    notice("future", "bad", `${fullTime(at)} is in the future. Enter a past time.`),
+    picker(),
+  ];
+
+  const drawMoment = () => [
     pageHeader("Time travel", `${fullTime(at)}, ${relative(at)}`, periodChoice(period)),
     query.time &&
       !(given >= 0) &&
@@ -127,5 +138,6 @@ export function momentView(query) {
     ),
   ];
 
+  const draw = () => (isFuture() ? drawRefusal() : drawMoment());
   return { title: "Time travel", section: "Time travel", awaited: [counts, running, queued, stats], draw };
 }

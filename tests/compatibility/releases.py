@@ -151,6 +151,20 @@ def expectations(section, *, always_in_gate=None):
     ]
 
 
+REWORDED = [
+    (r"^1 of 1 slots (.+?) are held", r"The only slot \1 is held"),
+    (r"\bof 1 items\b", "of 1 item"),
+    (r"\b1 runs are queued", "1 run is queued"),
+]
+"""Sentences for people that releases have in their JSON, and today's words. A stored sentence keeps the old ones."""
+
+
+def _reworded(value):
+    for old, new in REWORDED if isinstance(value, str) else ():
+        value = re.sub(old, new, value)
+    return value
+
+
 def differences(expected, actual, path="$"):
     """Where the JSON value `actual` departs from `expected`. Objects may gain keys; all else must be equal."""
     if isinstance(expected, dict) and isinstance(actual, dict):
@@ -160,6 +174,6 @@ def differences(expected, actual, path="$"):
         found = [] if len(expected) == len(actual) else [f"{path} has {len(actual)} items, not {len(expected)}"]
         pairs = [(*pair, f"{path}[{number}]") for number, pair in enumerate(zip(expected, actual, strict=False))]
     else:
-        same = type(expected) is type(actual) and expected == actual
+        same = type(expected) is type(actual) and actual in (expected, _reworded(expected))
         return [] if same else [f"{path} is {actual!r}, not {expected!r}"]
     return found + [difference for pair in pairs for difference in differences(*pair)]

@@ -127,7 +127,7 @@ async def test_wait_for_a_pool_has_no_count_of_other_jobs(clients):
     await started(clients.admin, "payroll")
     waiting = await trigger(clients.trigger, "deploy-db")
     for client, expected in (
-        (clients.admin, "1 of 1 slots of the pool 'db' are held."),
+        (clients.admin, "The only slot of the pool 'db' is held."),
         (clients.read, "The pool 'db' has no free slot."),
         (clients.trigger, "The pool 'db' has no free slot."),
     ):

@@ -171,7 +171,7 @@ def test_only_an_administrator_gets_the_words_that_refused_a_follow_up():
     def text_for(*viewer):
         return next(each.text for each in scene.entries(*viewer) if each.missing)
 
-    assert text_for().startswith(f"{text}: 1 runs are queued for 'load'")
+    assert text_for().startswith(f"{text}: 1 run is queued for 'load'")
     assert text_for(reader_of("load")) == text
     began = [each for message in scene.wait(MINUTE) for each in message.data["Began"]]
     assert [each["Text"] for each in began if each["Key"] == "RunFailed/load"] == [text]

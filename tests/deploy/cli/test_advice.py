@@ -145,7 +145,7 @@ def test_running_is_not_reported_after_the_output(command, held, monkeypatch):
 def test_show_says_who_holds_the_slots(command):
     first, second = (command("run nap").out.strip() for _ in range(2))
     holder = first.removeprefix("nap/")
-    assert f"  waiting: 1 of 1 slots of 'nap' are held. Holders: {holder}\n" in command(f"show {second}").out
+    assert f"  waiting: The only slot of 'nap' is held. Holders: {holder}\n" in command(f"show {second}").out
 
 
 @pytest.mark.parametrize("time", ["2026-03-01T06:30:00+00:00", "2026-03-01T06:30:00.250+00:00"])

@@ -231,7 +231,7 @@ def test_show_says_why_a_run_waits(served: Node) -> None:
     shown = run_command(served, "show", run_name).stdout
     assert "/bin/sh -c 'echo begun; exec sleep 86400'" in shown
     assert "queued" in shown
-    assert "waiting: 1 of 1 slots of 'long' are held" in shown
+    assert "waiting: The only slot of 'long' is held" in shown
     assert "Cap" in {why["Kind"] for why in json.loads(run_command(served, "show", run_name, "--json").stdout)["Why"]}
 
 
@@ -501,7 +501,7 @@ def test_explain_shows_waits_of_a_deleted_run(served: Node) -> None:
     events, _comparison = slimjobs_in_process("explain", runs[2], "--directory", directory).stdout.split("\n\n")
     lines = events.splitlines()
     assert "RunEnqueued" in lines[0]
-    assert any("waited " in line and "slots of 'long' are held" in line for line in lines)
+    assert any("waited " in line and "slot of 'long' is held" in line for line in lines)
     assert "RunDeleted" in lines[-1]
     printed = json.loads(slimjobs_in_process("explain", runs[2], "--json", "--directory", directory).stdout)
     assert {each["Kind"] for each in printed["HeldBack"]} >= {"Cap"}

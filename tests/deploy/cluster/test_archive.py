@@ -10,6 +10,7 @@ from slimjobs.core.audit.archive.lines import record_lines
 from slimjobs.core.audit.archive.sources import DirectorySource
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
 from tests.core.audit.archive.support.archives import KEY, lines_of, verify
@@ -90,7 +91,9 @@ def test_archive_survives_leader_kills_and_retention(tmp_path):
     assert source.committed == max(read_log(nodes["node-0"].directory).stat().snapshots)
     assert source.unconfirmed == len(log.entries) - source.committed > 0
     offline = slimjobs("archive", str(tmp_path / "offline"), *command[2:4], "--directory", source.location)
-    assert f"{source.unconfirmed} later entries are left out" in offline.stderr
+    assert (
+        f"{source.unconfirmed} later {plural(source.unconfirmed, 'entry is', 'entries are')} left out" in offline.stderr
+    )
 
     result = verify(directory)
     records = [each for each in log.entries[: result.last_index] if each.kind is EntryKind.RECORD]

@@ -86,7 +86,7 @@ def test_updates_appear_and_link_to_output(page, served):
     expect(page.locator("#nodes")).to_contain_text("leader")
     running, waiting = served.trigger("greet", "first"), served.trigger("greet", "second")
     card(page, "Queued").get_by_text(waiting).click()
-    expect(page.locator(".notice")).to_contain_text("1 of 1 slots of 'greet' are held")
+    expect(page.locator(".notice")).to_contain_text("The only slot of 'greet' is held")
     page.get_by_role("link", name="Events").click()
     card(page, "Latest events").get_by_text(running).first.click()
     expect(page.get_by_role("log")).to_have_text("started first")

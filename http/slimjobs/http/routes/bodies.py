@@ -20,6 +20,7 @@ from slimjobs.core.configuration.readers import Field, JsonObject, known_keys
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.json.strict import BodyDocument, JsonSyntaxError, parse_body, type_name, utf8_body
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonValue, printable
+from slimjobs.eventlog.plural import plural
 from slimjobs.http.context import BadRequest
 
 WHITESPACE: Final = b" \t\r\n"
@@ -123,5 +124,6 @@ def parse(body: bytes) -> JsonValue:
 def raise_errors(document: BodyDocument, partial: Sequence[object] = (), lines: tuple[int, ...] | None = None) -> None:
     """Raise BadBody if the readers have recorded errors in the document."""
     if document.errors:
-        unlisted = [("", f"{document.unlisted} further problems are not listed")] if document.unlisted else []
+        more = document.unlisted
+        unlisted = [("", f"{more} further {plural(more, 'problem is', 'problems are')} not listed")] if more else []
         raise BadBody(tuple(FieldError(*error) for error in document.errors + unlisted), lines, partial)

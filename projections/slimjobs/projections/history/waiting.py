@@ -9,7 +9,7 @@ import msgspec
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDue, run_id_text
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
 from slimjobs.projections.history.views import HistoryRunEvent, HistoryWait
-from slimjobs.projections.runs.why import GROUP_NOT_STARTED, delay_detail
+from slimjobs.projections.runs.why import GROUP_NOT_STARTED, cap_detail, delay_detail
 from slimjobs.projections.views import WhyKind
 
 Holders = Callable[[int, int], tuple[str, ...]]
@@ -97,7 +97,7 @@ def waits_of(
             waits.append(
                 HistoryWait(WhyKind.AHEAD, f"{ahead} ahead in the queue.", (), row.enqueued_at, left_at, row.index)
             )
-        held = f"{max(row.taken, slots)} of {slots} slots of '{queue}' are held."
+        held = f"{cap_detail(queue, max(row.taken, slots), slots)}."
         ids = holders(row.enqueued_at, left_at)
         return [*waits, HistoryWait(WhyKind.CAP, held, ids, row.enqueued_at, left_at, row.index)]
     if any(wait.until < 0 for wait in waits):

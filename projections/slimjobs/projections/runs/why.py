@@ -13,6 +13,7 @@ from itertools import chain, islice
 
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.utc import utc_offset_millis, utc_offset_seconds
 from slimjobs.projections.queues import slots
 from slimjobs.projections.queues.holds import count_holds
@@ -141,7 +142,7 @@ def _cap_reason(state: State, queue: Queue) -> Why:
     ending = [run for run in state.deleted if run in queue.holders]
     others = (run for run in queue.holders if run in state.active)  # in the order of their admission
     latest = next((state.active[run].admitted_at for run in reversed(queue.holders) if run in state.active), -1)
-    held = f"{queue.taken} of {queue.cap} slots of '{queue.name}' are held"
+    held = cap_detail(queue.name, queue.taken, queue.cap)
     detail = f"{held}{_by_deleted(len(ending))}{_by_predecessors(queue.predecessors)}."
     return Why(WhyKind.CAP, detail, latest, tuple(map(run_id_text, islice(chain(ending, others), MAX_IDS))))
 
@@ -174,14 +175,24 @@ def _count_deleted(state: State, runs: Iterable[RunId]) -> int:
     return sum(run in state.deleted for run in runs)
 
 
+def _held(taken: int, size: int, whose: str) -> str:
+    if taken == size == 1:
+        return f"The only slot {whose} is held"
+    return f"{taken} of {size} {plural(size, 'slot')} {whose} {plural(taken, 'is', 'are')} held"
+
+
+def cap_detail(job: str, taken: int, cap: int) -> str:
+    return _held(taken, cap, f"of '{job}'")
+
+
 # The key may be confidential, so the text does not contain it.
 def key_detail(taken: int, cap: int) -> str:
-    return f"{taken} of {cap} slots for its ConcurrencyKey are held"
+    return _held(taken, cap, "for its ConcurrencyKey")
 
 
 def pool_detail(pool: str, taken: int, size: int, holds: int) -> str:
     by_ended = f", {holds} by {'an ended run' if holds == 1 else 'ended runs'} for MinHoldSeconds" if holds else ""
-    return f"{taken} of {size} slots of the pool '{pool}' are held{by_ended}"
+    return _held(taken, size, f"of the pool '{pool}'") + by_ended
 
 
 # In the peer protocol, a `Why` has the pool's name only within its text.

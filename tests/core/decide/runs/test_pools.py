@@ -51,7 +51,7 @@ def test_pool_admits_by_priority_then_age():
     builder.trigger("report", "import", "report", "import")
     first, *rest = (run for _, run in builder.runs)
     urgent = builder.enqueue("report", Overrides(priority=1))
-    assert reasons(builder, urgent) == {"Pool": ("1 of 1 slots of the pool 'db' are held.", (run_id_text(first),))}
+    assert reasons(builder, urgent) == {"Pool": ("The only slot of the pool 'db' is held.", (run_id_text(first),))}
     for run in (first, urgent, *rest):
         assert list(builder.state.active) == [run]
         builder.observe(run, Phase.SUCCEEDED)
@@ -70,7 +70,7 @@ def test_blocked_key_holds_back_nobody():
     assert list(builder.state.active) == [first, small]
     assert list(reasons(builder, plain)) == ["Pool"]
     assert reasons(builder, third)["Key"] == (
-        "1 of 1 slots for its ConcurrencyKey are held. Runs with this key ahead in the queue: 1.",
+        "The only slot for its ConcurrencyKey is held. Runs with this key ahead in the queue: 1.",
         (run_id_text(first),),
     )
     builder.observe(first, Phase.SUCCEEDED)

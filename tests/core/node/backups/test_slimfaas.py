@@ -113,7 +113,7 @@ def test_file_is_kept_whether_restored_or_not(tmp_path, restored):
     if restored:
         assert (problem, json.loads(folder.file.read_bytes())["Cluster"]) == ("", "ours")
     else:
-        assert "1 valid schedules" in problem
+        assert "1 valid schedule," in problem
         assert "guid-1: it is null" in problem
 
 

@@ -17,7 +17,7 @@ def simulate_night(count):
     schedules, pooled = {job: {"Schedule": "0 1 * * *"} for job in jobs}, {job: {"Pool": "db"} for job in jobs}
     found = report(configuration(schedules, {"db": {"Slots": 1}}, **pooled), "--for 2h")["Jobs"]
     causes = [each["LongestWait"]["Detail"] for each in found if each["LongestWait"]]
-    assert causes == ["1 of 1 slots of the pool 'db' are held."] * (count - 1)
+    assert causes == ["The only slot of the pool 'db' is held."] * (count - 1)
 
 
 @pytest.mark.slow

@@ -37,6 +37,7 @@ from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_PROBLEMS, Configurati
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.names import lower_case
+from slimjobs.eventlog.plural import plural
 
 T = TypeVar("T")
 
@@ -173,7 +174,9 @@ class _Collector:
             self._report_name_errors()
         problems = sorted(self._problems, key=lambda problem: (problem.file, problem.line, problem.column))
         if self._unlisted:
-            problems.append(ConfigurationProblem("$", 0, 0, f"and {self._unlisted} more problems"))
+            problems.append(
+                ConfigurationProblem("$", 0, 0, f"and {self._unlisted} {plural(self._unlisted, 'more problem')}")
+            )
         configuration = Configuration(
             definitions={DEFAULT: BUILT_IN_DEFAULT} | definitions,
             schedules=self._sections["Schedules"],

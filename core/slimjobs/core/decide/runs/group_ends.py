@@ -16,6 +16,7 @@ from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.finishing import IsSpared, spare_none
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.plural import plural
 from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import marked_success
 
@@ -45,7 +46,9 @@ def _end_group(state: State, run: runs.RunId) -> tuple[Event, ...]:
     if not group.is_open:  # it was cancelled, or all its items were before it got a slot
         return runs.RunFailed(run, runs.CANCELLED), ended
     if failed := group.total - group.succeeded:
-        return runs.RunFailed(run, ITEMS_FAILED, f"{failed} of {group.total} items did not succeed"), ended
+        return runs.RunFailed(
+            run, ITEMS_FAILED, f"{failed} of {group.total} {plural(group.total, 'item')} did not succeed"
+        ), ended
     return marked_success(state, state.active[run], runs.RunSucceeded(run)), ended
 
 

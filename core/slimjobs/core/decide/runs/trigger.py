@@ -27,6 +27,7 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import EXTERNAL, EXTERNAL_OWNER, Right, Rights
 from slimjobs.eventlog.events.runs import GroupEnqueued, RunDue, RunEnqueued, RunId, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
+from slimjobs.eventlog.plural import plural
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 from slimjobs.projections.runs.listing import oldest_tombstone
@@ -281,7 +282,8 @@ def over_limits(
     ):
         return too_many
     if len(state.queued) - len(leaving) + len(resolved) > limits.queued_jobs:
-        usage = f"{shown_total(command.rights, len(state.queued))} runs are queued{_batch_note(len(resolved))}"
+        total = shown_total(command.rights, len(state.queued))
+        usage = f"{total} {plural(total, 'run is', 'runs are')} queued{_batch_note(len(resolved))}"
         return _limit_reached(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs", errors.QueueLimit.RUNS)
     size = groups = 0
     counts: dict[str, int] = {}
@@ -295,8 +297,10 @@ def over_limits(
             new_lanes.setdefault(version.name, set()).add(waits_for)
     if groups and len(state.groups) + groups > limits.groups:
         total = shown_total(command.rights, len(state.groups))
-        usage = f"{total} groups are unfinished{_batch_note(groups)}; the limit is {limits.groups}"
-        return errors.QueueFull.of(usage, "Nothing was enqueued; try again once some have ended.")
+        usage = f"{total} {plural(total, 'group is', 'groups are')} unfinished{_batch_note(groups)}"
+        return errors.QueueFull.of(
+            f"{usage}; the limit is {limits.groups}", "Nothing was enqueued; try again once some have ended."
+        )
     for run in leaving:
         queued = unpack_queued(packed := state.queued[run])
         counts[state.versions[queued_numbers(packed).definition].name] -= 1
@@ -310,7 +314,8 @@ def over_limits(
         if queue.max_queued is not None and queue.order.length + count > queue.max_queued:
             if _is_hidden_item(state, command, name):
                 return _item_queue_full("MaxQueuedJobs of its definition")
-            usage = f"{queue.order.length} runs are queued for '{name}'{_batch_note(count)}"
+            length = queue.order.length
+            usage = f"{length} {plural(length, 'run is', 'runs are')} queued for '{name}'{_batch_note(count)}"
             return _limit_reached(
                 usage, queue.max_queued, "MaxQueuedJobs of its definition", errors.QueueLimit.RUNS_OF_DEFINITION
             )

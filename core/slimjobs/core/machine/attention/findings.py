@@ -30,6 +30,7 @@ from slimjobs.core.machine.inputs import AttentionReported, ConfigurationAccepte
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.known import KnownProblems
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.raft import Raft, Role
 
 MAX_PER_KIND: Final = 20
@@ -216,5 +217,7 @@ def _bounded(entries: Iterable[AttentionEntry], limit: int) -> Iterator[Attentio
             yield replace(entry, text=entry.text[:MAX_TEXT_LENGTH].encode(errors="replace").decode())
     for (kind, severity), count in counts.items():
         if count > limit:
-            text = f"{count - limit} more entries of the kind {kind} are not listed"
+            more = count - limit
+            verb = plural(more, "is", "are")
+            text = f"{more} more {plural(more, 'entry', 'entries')} of the kind {kind} {verb} not listed"
             yield AttentionEntry(kind, severity, text, "resolve the listed ones first")

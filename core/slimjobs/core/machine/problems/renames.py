@@ -9,6 +9,7 @@ from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, Problem
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.plural import plural
 from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued
 
 REMOVAL_LISTED_MS: Final = 3_600_000
@@ -38,7 +39,7 @@ def void_pauses(state: State) -> list[Problem]:
     )
     pauses = [*jobs, *pools]
     if (more := len(pauses) - LISTED_PER_KIND) > 0:
-        text = f"{more} more removed jobs or pools are paused"
+        text = f"{more} more removed {plural(more, 'job or pool is', 'jobs or pools are')} paused"
         pauses[LISTED_PER_KIND:] = [Problem(text, ProblemKind.MORE_REMOVED_PAUSED, subject="more pauses")]
     return pauses
 

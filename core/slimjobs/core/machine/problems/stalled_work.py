@@ -18,6 +18,7 @@ from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleId, schedule_id_text
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.queues.restrictions import is_halted, needed_now
 from slimjobs.projections.runs.follow_ups import DROPS_LISTED_MS
@@ -75,7 +76,7 @@ class StallFinder:
         limits = self._settings.limits
         if state.queued and len(state.queued) >= limits.of(may_use_reserve=False).queued_jobs:
             yield Problem(
-                f"{len(state.queued)} runs are queued: external triggers and schedules from the API are refused, and "
+                f"{len(state.queued)} {plural(len(state.queued), 'run is', 'runs are')} queued: external triggers and schedules from the API are refused, and "
                 f"all triggers at {limits.queued_jobs} (SlimFaas__MaxQueuedJobs)",
                 ProblemKind.QUEUES_FULL,
                 name="runs",
@@ -150,7 +151,7 @@ class StallFinder:
                 text = f"{name} was refused when it was last due; 'slimjobs schedule audit' shows why"
                 yield Problem(text, ProblemKind.SCHEDULE_REFUSED)
         if others := stalled[LISTED_PER_KIND:]:  # not `capped`, since validating thousands of schedules is slow
-            text = f"{len(others)} more schedules do not fire"
+            text = f"{len(others)} more {plural(len(others), 'schedule does', 'schedules do')} not fire"
             yield Problem(text, ProblemKind.SCHEDULE_REFUSED, subject="more schedules")
             invalid = {(each.job, each.author): each for each in others if each.schedule in self._invalid}
             yield from (_invalid_schedule(text, each) for each in invalid.values())
@@ -228,4 +229,8 @@ def overdue_problems(state: State) -> Iterator[Problem]:
             text += ". Its last run failed"
         yield Problem(text, ProblemKind.JOB_OVERDUE)
     if (more := len(state.health.overdue) - LISTED_PER_KIND) > 0:
-        yield Problem(f"{more} more jobs are overdue", ProblemKind.MORE_JOBS_OVERDUE, subject="more overdue")
+        yield Problem(
+            f"{more} more {plural(more, 'job is', 'jobs are')} overdue",
+            ProblemKind.MORE_JOBS_OVERDUE,
+            subject="more overdue",
+        )

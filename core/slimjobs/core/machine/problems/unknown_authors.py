@@ -13,6 +13,7 @@ from slimjobs.core.decide.overrides.external import external_violations
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.plural import plural
 from slimjobs.projections.state import State
 
 MAX_LISTED: Final = 20
@@ -39,4 +40,5 @@ def _find_problems(state: State) -> Iterator[str]:
                 "yours, declare it in the configuration, or add it again as an internal caller"
             )
     if count > MAX_LISTED:
-        yield f"{count - MAX_LISTED} more schedules have no recorded author and such overrides"
+        more = count - MAX_LISTED
+        yield f"{more} more {plural(more, 'schedule has', 'schedules have')} no recorded author and such overrides"

@@ -16,6 +16,7 @@ from slimjobs.core.node.access.messages import NO_ROLE, MessageFields, change_me
 from slimjobs.core.node.access.token_file import LineKind, RoleLine, TokenFile, proxy_name
 from slimjobs.core.text_files import TextFileError, read_text_file
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, USER_OWNER, Grant, Rights, Role
+from slimjobs.eventlog.plural import plural
 
 SETTING: Final = "SlimFaas__AccessTokenFile"
 POLL_SECONDS: Final = 1.0
@@ -177,7 +178,8 @@ class AccessTokens:
             for number, error in self._lines.errors.items()
         ]
         if len(problems) > MAX_PROBLEMS:
-            problems[MAX_PROBLEMS:] = [f"{SETTING}: {len(problems) - MAX_PROBLEMS} further lines are not accepted"]
+            more = len(problems) - MAX_PROBLEMS
+            problems[MAX_PROBLEMS:] = [f"{SETTING}: {more} further {plural(more, 'line is', 'lines are')} not accepted"]
         self.problems = tuple(problems)
         return True
 

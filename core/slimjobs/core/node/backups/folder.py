@@ -19,6 +19,7 @@ from slimjobs.core.node.backups.document import SLIMFAAS, BackupHead, UnusableBa
 from slimjobs.core.node.backups.policy import BackupAction, next_action
 from slimjobs.core.node.backups.reading import BackupSummary, read_any, read_summary
 from slimjobs.eventlog.events.schedules import BackupRestored
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.storage.files import write_atomically
 
 NAME: Final = "schedule-jobs-backup.json"
@@ -87,6 +88,7 @@ class BackupFolder:
 
 def _foreign_reason(found: BackupSummary | None) -> str:
     if found is not None and found.cluster == SLIMFAAS:
-        reason = f"it is a backup of SlimFaas with {found.count} valid schedules, which `slimjobs restore` adds"
+        schedules = f"{found.count} valid {plural(found.count, 'schedule')}"
+        reason = f"it is a backup of SlimFaas with {schedules}, which `slimjobs restore` adds"
         return "; not valid: ".join((reason, *found.errors))
     return "" if found is None else f"it belongs to the cluster {found.cluster}, from which this one was not restored"

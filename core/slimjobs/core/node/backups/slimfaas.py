@@ -26,6 +26,7 @@ from slimjobs.core.node.backups.document import (
 )
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
+from slimjobs.eventlog.plural import plural
 
 MAX_BYTES: Final = 4 << 20
 """The largest file, of some 10,000 schedules. It is converted in memory."""
@@ -92,7 +93,7 @@ def convert(content: bytes, now_ms: int) -> ConvertedBackup:
                 else:
                     unnamed += 1
     if unnamed:
-        errors.append(f"{unnamed} more entries")
+        errors.append(f"{unnamed} more {plural(unnamed, 'entry', 'entries')}")
     return ConvertedBackup(1, SLIMFAAS, 0, now_ms, checksum(schedules), schedules, errors=tuple(errors))
 
 

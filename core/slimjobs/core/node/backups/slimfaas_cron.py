@@ -15,6 +15,7 @@ import msgspec
 from slimjobs.core.configuration.cron import FIELDS, CronExpression, parse_cron
 from slimjobs.core.node.backups.document import BackupHead, ConvertedBackup
 from slimjobs.core.visible_text import visible
+from slimjobs.eventlog.plural import plural
 
 MAX_WARNINGS: Final = 100
 
@@ -40,7 +41,7 @@ def warnings_of(head: BackupHead) -> list[str]:
     )
     first = list(islice(warnings, MAX_WARNINGS))
     more = sum(1 for _ in warnings)
-    return [*first, f"{more} more warnings"] if more else first
+    return [*first, f"{more} {plural(more, 'more warning')}"] if more else first
 
 
 def _differences(expression: CronExpression) -> Iterator[str]:

@@ -22,6 +22,7 @@ from slimjobs.core.timeouts import timeout_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued, FaultOutcome
 from slimjobs.eventlog.events.runs import INTERRUPTED, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.plural import plural
 
 MAX_SUBJECT_LENGTH: Final = 100
 
@@ -258,7 +259,7 @@ def _headline(fault: Fault) -> str:
 
 
 def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"
+    return f"{number} {plural(number, noun)}"
 
 
 def _cause(run: FailedRun) -> str:

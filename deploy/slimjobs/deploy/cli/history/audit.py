@@ -42,6 +42,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 from slimjobs.eventlog.events.archives import is_archive_id
 from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
 from slimjobs.eventlog.utc import utc_offset_millis
 
@@ -120,15 +121,18 @@ def verify(
         _print_period(result, quiet=quiet)
         return
     click.echo(
-        f"intact: {result.lines} lines in {result.parts} parts, up to index {result.last_index} "
-        f"(archive {result.archive} of cluster {result.cluster})"
+        f"intact: {result.lines} {plural(result.lines, 'line')} in {result.parts} {plural(result.parts, 'part')}, "
+        f"up to index {result.last_index} (archive {result.archive} of cluster {result.cluster})"
     )
     for first, last in result.gaps:
         click.echo(f"signed gap: the entries {first} to {last} were dropped before they were archived")
     if saved is not None:
-        click.echo(f"it extends the saved checkpoint of {saved.size} lines")
+        click.echo(f"it extends the saved checkpoint of {saved.size} {plural(saved.size, 'line')}")
     if log is not None:
-        click.echo(f"the log in {directory} matches: {log.records} records, from index {log.first} to {log.last}")
+        click.echo(
+            f"the log in {directory} matches: {log.records} {plural(log.records, 'record')}, "
+            f"from index {log.first} to {log.last}"
+        )
     if comparison is not None:
         _print_index(comparison.result)
     _print_period(result, quiet=quiet)
@@ -177,7 +181,12 @@ def _verify_proof(path: Path, keys: tuple[archive_keys.VerifierKey, ...], as_jso
         events = [json.loads(each.line) for each in proof.lines]
         click.echo(json.dumps({"Run": proof.run, "Origin": head.origin, "Lines": head.size, "Events": events}))
         return
-    click.echo(printable(f"proven: {len(proof.lines)} events of run {proof.run} are in the archive {head.origin}"))
+    click.echo(
+        printable(
+            f"proven: {len(proof.lines)} {plural(len(proof.lines), 'event')} of run {proof.run} "
+            f"{plural(len(proof.lines), 'is', 'are')} in the archive {head.origin}"
+        )
+    )
     for each in proof.lines:
         click.echo(printable(each.line))
 
@@ -216,7 +225,7 @@ def _prove(location: ArchiveLocation, run: str, output: Path | None) -> None:
             click.echo(content, nl=False)
         else:
             _write(output, content, mode=PRIVATE_FILE_MODE)
-            print_stderr(f"slimjobs: wrote {len(proof.lines)} events to {output}")
+            print_stderr(f"slimjobs: wrote {len(proof.lines)} {plural(len(proof.lines), 'event')} to {output}")
 
 
 @audit_group.command("forget")

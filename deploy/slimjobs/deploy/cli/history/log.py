@@ -26,6 +26,7 @@ from slimjobs.deploy.cli.sources.event_log import (
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.record import UnreadableRecord, type_name
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
@@ -96,9 +97,11 @@ def verify(directory: Path, as_json: bool) -> None:
         report |= {"TornBytes": torn.dropped_bytes if torn is not None else 0}
         click.echo(json.dumps(report | {"FirstIndex": first_index, "PartialRecords": partial}))
     elif not problems:
-        click.echo(f"usable: {records} records up to index {result.last_index}, all checked")
+        click.echo(f"usable: {records} {plural(records, 'record')} up to index {result.last_index}, all checked")
         if partial:
-            click.echo(f"{partial} earlier records are partial: they are intact, but {PARTIAL_REASON}")
+            click.echo(
+                f"{partial} earlier {plural(partial, 'record is', 'records are')} partial: intact, but {PARTIAL_REASON}"
+            )
         if first_index > 1:
             click.echo(f"the history before index {first_index} was dropped")
         if torn is not None:

@@ -32,6 +32,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.eventlog.events.queues import PoolPaused
 from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.storage.files import write_atomically
 from slimjobs.projections.queues.restrictions import describe_pool_pause, describe_restriction, restriction_of
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule, backup_of
@@ -63,7 +64,8 @@ def back_up(directory: Path, file: Path | None, *, dry_run: bool, as_json: bool)
             raise CommandError(
                 ExitCode.FAILED, f"{file} cannot be written: {error.strerror}; its old content is unchanged"
             ) from None
-    message = f"{len(head.schedules)} schedules of the cluster {head.cluster}, at index {head.index}"
+    count = len(head.schedules)
+    message = f"{count} {plural(count, 'schedule')} of the cluster {head.cluster}, at index {head.index}"
     if as_json and (dry_run or file is not None):
         click.echo(json.dumps({"Cluster": head.cluster, "Index": head.index, "Schedules": len(head.schedules)}))
     else:
@@ -161,11 +163,16 @@ def _restore(client: Client, head: BackupHead, as_json: bool) -> None:
         result = client.request("POST", "/cluster/restore", document(part)).body
         restored, known = restored + result["Restored"], known + result["Known"]
         if len(part.schedules) < len(head.schedules):
-            print_stderr(f"slimjobs: {restored + known} of {len(head.schedules)} schedules")
+            print_stderr(
+                f"slimjobs: {restored + known} of {len(head.schedules)} {plural(len(head.schedules), 'schedule')}"
+            )
     if as_json:
         click.echo(json.dumps({"Restored": restored, "Known": known}))
     else:
-        click.echo(f"{restored} schedules restored; {known} already existed and were not changed")
+        click.echo(
+            f"{restored} {plural(restored, 'schedule')} restored; "
+            f"{known} already existed and {plural(known, 'was', 'were')} not changed"
+        )
 
 
 def _read_file(file: Path) -> bytes:
@@ -188,7 +195,10 @@ def _print_dry_run(client: Client, backup: Backup, as_json: bool) -> None:
         start = f" from {each.plan.not_before}" if each.plan.not_before else ""
         end = f" until {each.plan.not_after}" if each.plan.not_after else ""
         click.echo(f"{each.job}/{_id(each)} {each.plan.expression} {each.plan.time_zone}{start}{end}")
-    print_stderr(f"slimjobs: {len(new)} schedules would be restored; {known} already exist; nothing was changed")
+    print_stderr(
+        f"slimjobs: {len(new)} {plural(len(new), 'schedule')} would be restored; "
+        f"{known} already {plural(known, 'exists', 'exist')}; nothing was changed"
+    )
 
 
 def _schedule_ids(client: Client, job: str) -> set[str]:

@@ -204,7 +204,7 @@ def test_waits_name_the_dependency_the_queue_and_the_holder(log, builder):
                 (each.detail, each.ids, each.since - began, each.until - began) for each in history.run(run).value.waits
             ]
 
-        held = "1 of 1 slots of 'fib' are held.", (run_id_text(holder),)
+        held = "The only slot of 'fib' is held.", (run_id_text(holder),)
         assert waits(holder) == []
         assert waits(second) == [(*held, 0, 2000)]
         assert waits(third) == [("1 run is ahead in the queue.", (), 0, 3000), (*held, 0, 3000)]

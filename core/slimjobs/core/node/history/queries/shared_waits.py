@@ -22,7 +22,7 @@ from slimjobs.projections.history.rows import StoredDependency, StoredRun, Store
 from slimjobs.projections.history.views import HistoryStatus, HistoryWait, RunFilter
 from slimjobs.projections.history.waiting import queue_exit
 from slimjobs.projections.queues.history import Changes, pool_row_name, pools_of
-from slimjobs.projections.runs.why import MAX_IDS, key_detail, pool_detail
+from slimjobs.projections.runs.why import MAX_IDS, cap_detail, key_detail, pool_detail
 from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.views import WhyKind
 
@@ -58,7 +58,7 @@ class SlotLimit(NamedTuple):
     def describe(self, slots: int, taken: int, holds: int, later_holds: int) -> str:
         """The text for a full period. It began with `holds` among the `taken` slots, and `later_holds` began in it."""
         if self.kind is WhyKind.CAP:
-            return f"{taken} of {slots} slots of '{self.name}' are held."
+            return f"{cap_detail(self.name, taken, slots)}."
         if self.kind is WhyKind.KEY:
             return f"{key_detail(taken, slots)}."
         kept = " Runs kept them after their end, for MinHoldSeconds." if later_holds and not holds else ""

@@ -37,6 +37,7 @@ from slimjobs.deploy.cli.sources.archive_errors import archive_errors, warn
 from slimjobs.deploy.exits import ExitCode
 from slimjobs.deploy.streams import print_stderr, progress
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
+from slimjobs.eventlog.plural import plural
 
 MAX_RETRY_PAUSE_SECONDS: Final = 5.0
 MAX_INTERVAL_MS: Final = 86_400_000
@@ -171,9 +172,11 @@ def _print_summary(archiver: Archiver, source: RecordSource, as_json: bool) -> N
         summary = {"Archive": header.archive, "Cluster": header.cluster, "Parts": manifest.part + 1}
         click.echo(json.dumps(summary | {"Lines": manifest.size, "LastIndex": manifest.index}))
     else:
-        click.echo(f"archive {header.archive}: {manifest.size} lines, up to index {manifest.index}")
+        click.echo(
+            f"archive {header.archive}: {manifest.size} {plural(manifest.size, 'line')}, up to index {manifest.index}"
+        )
     if isinstance(source, DirectorySource) and source.unconfirmed:
         print_stderr(
-            f"slimjobs: {source.unconfirmed} later entries are left out, since the directory of one of several nodes "
-            "does not show that they are committed; --url gets them"
+            f"slimjobs: {source.unconfirmed} later {plural(source.unconfirmed, 'entry is', 'entries are')} left out, "
+            "since the directory of one of several nodes does not show what is committed; --url gets all"
         )

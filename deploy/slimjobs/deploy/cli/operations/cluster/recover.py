@@ -25,6 +25,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import RUNNER_FOLDER, DirectoryUnusable, prepare_directory
 from slimjobs.deploy.server.process import ExitCodes
 from slimjobs.eventlog.events.record import UnreadableRecord
+from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.storage.errors import DirectoryLocked, NewerFormat, OutOfSpace, StorageError
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.projections.fold import BrokenLog
@@ -99,8 +100,8 @@ def recover_cluster(
     click.echo(f"{settings.directory} is now the cluster {result.cluster}, with {result.name} as its only node.")
     click.echo(f"It was part of {result.before}. Its log ends at index {result.index}.")
     click.echo(
-        f"{result.queued} runs are queued; {result.failed} that had started have failed with the reason "
-        "ClusterRecovered."
+        f"{result.queued} {plural(result.queued, 'run is', 'runs are')} queued; {result.failed} that had started "
+        f"{plural(result.failed, 'has', 'have')} failed with the reason ClusterRecovered."
     )
     if result.paused:
         click.echo(

@@ -182,7 +182,7 @@ def test_failure_is_found_read_and_retried(page, served):
     failed = ended(served, "retried", "an argument")
     visit(page, served.url)
     page.get_by_role("link", name="Open failure of retried").click()
-    expect(page.locator(".notice")).to_contain_text("The only attempt failed: Error with exit code 3")
+    expect(page.locator(".notice")).to_contain_text("The only attempt failed with exit code 3")
     expect(fact(page, "Command")).to_have_text("/bin/sh -c 'echo broken; exit 3' 'an argument'")
     expect(page.get_by_role("log")).to_have_text("broken")
     press(page, "Retry")

@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
+from tests.e2e.dashboard.support.jobs import ended, post
 from tests.support.jobs import HeldJob
 from tests.support.nodes import node
 
@@ -17,6 +18,8 @@ PARAMETERS = {
 JOBS = {
     "bill": {"Command": ["sh", "-c", 'echo "$CUSTOMER $DAYS $DRY $REGION"'], "Parameters": PARAMETERS},
     "album": {"GroupOf": ["resize"]},
+    "prints": {"GroupOf": ["resize"]},
+    "month": {"GroupOf": ["bill", "mendable"], "Parameters": {"REGION": {}}},
 }
 
 
@@ -28,7 +31,8 @@ def job(tmp_path_factory):
 @pytest.fixture(scope="module")
 def served(tmp_path_factory, job):
     resize = {"Command": job.command('case "$1" in bad) exit 1;; held) hold;; esac'), "BackoffLimit": 0}
-    with node(tmp_path_factory.mktemp("node"), JOBS | {"resize": resize}) as running:
+    mendable = {"Command": ["test", "-e"], "Args": ["/"], "BackoffLimit": 0}
+    with node(tmp_path_factory.mktemp("node"), JOBS | {"resize": resize, "mendable": mendable}) as running:
         yield running
 
 
@@ -88,3 +92,62 @@ def test_group_shows_progress_and_failed_items(page, served, job, failing_reques
     page.get_by_role("link", name="1 item", exact=True).click()
     row(card(page, "Results"), "resize").get_by_text("bad", exact=True).click()
     expect(fact(page, "Item of")).to_have_text(next(served.client.runs(job="album")).id)
+
+
+def inputs_of(served, group):
+    return [(each["Job"], each["Args"], each.get("Parameters")) for each in served.get(f"/runs?group={group}")]
+
+
+def open_like(page, served, group):
+    visit(page, f"{served.url}/#runs/{group}")
+    press(page, "Trigger with changes")
+    return page.get_by_role("dialog")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "text"),
+    [
+        ([["1.jpg"], ["a b.jpg"]], "1.jpg\na b.jpg"),
+        ([["1.jpg", "--small"], [" "]], '{"Args":["1.jpg","--small"]}\n{"Args":[" "]}'),
+        ([['{"a": 1}']], '{"Args":["{\\"a\\": 1}"]}'),
+    ],
+)
+def test_trigger_with_changes_has_the_items(page, served, arguments, text):
+    group = ended(served, "prints", Items=[{"Args": each} for each in arguments])
+    expect(open_like(page, served, group).get_by_label("Items")).to_have_value(text)
+    confirm(page, "Trigger")
+    assert inputs_of(served, next(served.client.runs(job="prints")).id) == inputs_of(served, group)
+
+
+def test_copied_items_follow_a_changed_parameter_of_the_group(page, served):
+    items = [{"Name": "bill", "Parameters": {"CUSTOMER": "acme", "DAYS": 7}}, {"Name": "mendable"}]
+    form = open_like(page, served, ended(served, "month", Items=items, Parameters={"REGION": "eu"}))
+    form.get_by_label("REGION").fill("us")
+    confirm(page, "Trigger")
+    assert inputs_of(served, next(served.client.runs(job="month")).id) == [
+        ("mendable", ["/"], None),
+        ("bill", [], {"CUSTOMER": "acme", "DAYS": "7", "DRY": "true", "REGION": "us"}),
+    ]
+
+
+def test_form_says_that_it_lacks_items(page, served):
+    group = ended(served, "prints", Items=[{"Args": ["1"]}, {"Args": ["2"]}])
+    page.route(lambda url: "limit=1000" in url, lambda route: route.fulfill(json=route.fetch().json()[:1]))
+    expect(open_like(page, served, group)).to_contain_text("The form lacks 1 of the group's 2 items")
+
+
+def test_items_that_have_succeeded_are_not_offered_for_a_retry(page, served, tmp_path):
+    group = ended(served, "month", Items=[{"Name": "mendable", "Args": [str(tmp_path / "file")]}])
+    controls = page.locator(".page-header")
+    visit(page, f"{served.url}/#/month/{group}")
+    expect(controls).to_contain_text("Retry failed items")
+    expect(page.locator(".notice.bad")).to_contain_text("1 of 1 item did not succeed")
+    (tmp_path / "file").touch()
+    [item] = served.get(f"/runs?group={group}")
+    post(served, f"/runs/{item['Id']}/retry")
+    press(page, "Complete the group")
+    expect(controls.locator(".status")).to_have_text("Succeeded")
+    visit(page, f"{served.url}/#/month/{group}")
+    expect(controls.get_by_role("link", name="Open retry")).to_be_visible()
+    expect(controls).not_to_contain_text("Retry failed items")
+    expect(controls).not_to_contain_text("Complete the group")

@@ -79,7 +79,7 @@ def test_pause_between_attempts_counts_down(page, served):
     visit(page, f"{served.url}/#/backs-off/{run}")
     expect(page.locator(".page-header .status")).to_have_text("Restarting")
     reason = page.locator(".notice li")
-    expect(reason).to_have_text(re.compile(r"^attempt 1: Error with exit code 3; retrying in \d+ s \(\d min"))
+    expect(reason).to_have_text(re.compile(r"^attempt 1 failed with exit code 3; retrying in \d+ s \(\d min"))
     expect(reason).not_to_have_text(reason.inner_text())
 
 

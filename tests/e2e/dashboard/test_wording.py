@@ -6,6 +6,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
+from slimjobs.core.failure_words import run_reason_for
 from slimjobs.core.node.event_feed.cursor import OLDEST
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.core.node.event_feed.text import format_event
@@ -88,6 +89,21 @@ def test_causes_have_the_words_of_the_command_line(apply):
         "lib/causes.js", "[module.causeText(each), module.outputHasError(each)]", (case.run for case in CASES)
     )
     assert found == [[case.words, case.output_has_error] for case in CASES]
+
+
+def test_pasted_cause_has_the_reason_that_the_command_line_names(apply):
+    words = [case.words for case in CASES if case.words != case.run["Reason"]]
+    assert apply("lib/causes.js", "module.reasonFor(each)", words) == list(map(run_reason_for, words))
+
+
+def test_failed_attempts_read_as_a_sentence(apply):
+    texts = {
+        "2 attempts failed, the last: Error with exit code 1": "the last of 2 attempts failed with exit code 1",
+        "attempt 2 failed: OOMKilled with exit code 137": "attempt 2 failed with exit code 137: OOMKilled",
+        "3 attempts failed, the last: Evicted (no room)": "the last of 3 attempts failed: Evicted (no room)",
+        "try 1 of 6 failed: Error with exit code 2": "try 1 of 6 failed with exit code 2",
+    }
+    assert apply("lib/causes.js", "module.attemptsInWords(each)", texts) == list(texts.values())
 
 
 def test_only_what_the_service_adds_to_a_cause_is_its_detail(apply):

@@ -47,9 +47,10 @@ function intervalsOf(run) {
   if (run.Progress)
     return [...intervals, { name: "Running its items", tone: "busy", from: run.StartTimestamp, to: -1 }];
   intervals.push({ name: "Starting", tone: "neutral", from: run.StartTimestamp, to: -1 });
+  const stop = run.Events.find((event) => event.Type === "RunStopping");
   for (const attempt of run.AttemptList.filter((each) => each.FinishTimestamp >= 0)) {
-    const isLast =
-      attempt === run.AttemptList.at(-1) && (attempt.ExitCode === 0 || hasEnded(run)) && run.Reason !== "Cancelled";
+    const wantsNoOther = attempt.ExitCode === 0 || attempt.Number > run.Definition?.BackoffLimit;
+    const isLast = attempt === run.AttemptList.at(-1) && (wantsNoOther || (hasEnded(run) && !stop));
     intervals.push({
       name: isLast ? "Finishing" : "Waiting to restart",
       tone: "neutral medium",
@@ -68,6 +69,7 @@ function intervalsOf(run) {
       detail: event.Detail,
     });
   });
+  if (stop) intervals.push({ name: "Stopping", tone: "neutral medium", from: stop.At, to: -1 });
   for (const attempt of run.AttemptList) {
     const isOver = attempt.FinishTimestamp >= 0;
     const reason = attemptReasonText(attempt.Reason);

@@ -6,8 +6,10 @@ import { rangeOf } from "../parts/parameters.js";
 import { joined, select } from "../parts/widgets.js";
 import { field, fieldError, input } from "./dialog.js";
 
-const textArea = (name, text) =>
-  h("textarea", { name, class: "mono", rows: 3, spellcheck: "false", autocapitalize: "off" }, text);
+function textArea(name, text) {
+  const rows = Math.max(3, text.split("\n", 10).length);
+  return h("textarea", { name, class: "mono", rows, spellcheck: "false", autocapitalize: "off" }, text);
+}
 
 function control(name, { Type: type, Enum: listed, Default: usual, Required: isRequired }, value) {
   const choices = (listed ?? (type === "boolean" ? [true, false] : [])).map(String).filter(Boolean);
@@ -36,8 +38,8 @@ export const parameterFields = (declarations = {}, values = {}) =>
     ),
   );
 
-export const itemsField = () =>
-  field("Items", textArea("Items"), [
+export const itemsField = (text = "") =>
+  field("Items", textArea("Items", text), [
     "One in each line: an argument, or JSON such as ",
     h("code", null, '{"Name": "a", "Args": ["1"]}'),
     ". Without items, each job of the group runs once.",

@@ -1,12 +1,12 @@
 // Cancelling and deleting one run or many, and retrying many.
 
-import { create, dryRun, getJson, send } from "../lib/api.js";
-import { h } from "../lib/dom.js";
+import { ApiError, create, dryRun, getJson, send } from "../lib/api.js";
+import { h, render } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { rememberUrl } from "../lib/urls.js";
 import { searchWarning } from "../parts/search-warning.js";
 import { perform, toast } from "../parts/toasts.js";
-import { button } from "../parts/widgets.js";
+import { button, joined, runLink } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
 
 const ACTIONS = {
@@ -29,6 +29,8 @@ const ACTIONS = {
     applies: "Runs that have expired or were deleted are only in the history, which cannot be changed.",
   },
 };
+
+const MAX_IDS_SHOWN = 6;
 
 const SPARED = "Unfinished runs that were triggered before the period are left alone.";
 
@@ -87,6 +89,23 @@ const leftOut = ({ SkippedRetried: retried, SkippedCancelled: cancelled }) => [
 /** The service would retry cancelled runs that are named by id, so the page leaves them out of a selection itself. */
 const cancelledAmong = async (ids) => (await getJson("runs", { id: ids, reason: "Cancelled" })).map((run) => run.Id);
 
+/** For each cause in the errors of a refused retry: its runs, of which only the first are shown at once. */
+function refusedRuns(errors) {
+  const ofRuns = errors.filter(({ pointer }) => pointer);
+  return [...Map.groupBy(ofRuns, ({ detail }) => detail)].map(([detail, same]) => {
+    const ids = [...new Set(same.map(({ pointer }) => pointer.split("/")[1]))];
+    const links = (some) => joined(some.map((id) => runLink(null, id)));
+    const rest = ids.slice(MAX_IDS_SHOWN);
+    return h(
+      "div",
+      null,
+      h("p", null, h("strong", null, count(ids.length, "run")), `: ${detail}`),
+      h("p", null, links(ids.slice(0, MAX_IDS_SHOWN))),
+      rest.length > 0 && h("details", null, h("summary", null, count(rest.length, "further run")), links(rest)),
+    );
+  });
+}
+
 /**
  * Says how many of the runs that match a filter of `GET /runs` an action applies to, and applies it if confirmed.
  * `listFilter` is the filter by which the runs were found, also if they were then selected one by one.
@@ -115,8 +134,14 @@ export const confirmMany = (action, filter, onDone, { listFilter, includeRetried
       toast([`There is nothing to ${action}. `, remarks.some(Boolean) ? [remarks, offer] : scope], "neutral");
       return;
     }
+    const refusals = h("div", { class: "dialog-body" });
+    const listRefusals = (error) => {
+      render(refusals, refusedRuns(error.errors ?? []));
+      throw refusals.hasChildNodes() ? new ApiError(error.status, error.message) : error;
+    };
     const submit = async () => {
-      const result = await (action === "retry" ? create(path, { query }) : send("POST", path, { query }));
+      const sent = action === "retry" ? create(path, { query }).catch(listRefusals) : send("POST", path, { query });
+      const result = await sent;
       onDone();
       return [result.remark, `${done} ${count(result.Count, "run")}. `, leftOutOf(result)];
     };
@@ -129,6 +154,7 @@ export const confirmMany = (action, filter, onDone, { listFilter, includeRetried
       remarks.filter(Boolean).map((remark) => h("p", null, remark)),
       offer && h("p", null, offer),
       isPartial && h("p", { class: "quiet" }, scope),
+      refusals,
     );
     // The focus would start on the offer, which is the first button, so that Enter would widen the selection.
     if (offer) form?.querySelector(".primary").focus();

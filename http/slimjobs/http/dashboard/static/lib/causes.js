@@ -14,40 +14,47 @@ import { count, HOUR, MINUTE, number, SECOND } from "./format.js";
  * @property {{Total: number, Failed: number}} [Progress]
  */
 
-/** @type {Map<string, string>} The reasons of runs and of attempts. */
-const WORDS = new Map([
+/** The reasons of runs. An attempt can end with some of them too. */
+const RUN_WORDS = new Map([
   ["BackoffLimitExceeded", "no attempts left"],
   ["Cancelled", "cancelled"],
   ["ClusterRecovered", "outcome lost in a recovery"],
-  ["ContainerCannotRun", "could not start"],
   ["ContainerLost", "container lost"],
-  ["ContainerStatusUnknown", "container lost"],
   ["CreateRejected", "could not be created"],
   ["DeadlineExceeded", "timed out"],
-  ["DeletionByPodGC", "machine lost"],
-  ["DeletionByTaintManager", "evicted"],
-  ["Evicted", "evicted"],
-  ["EvictionByEvictionAPI", "evicted"],
   ["Failed", "no reason given"],
   ["FailedIndexes", "some of its pods failed"],
   ["ImagePullBackOff", "image could not be pulled"],
   ["Interrupted", "stopped from outside"],
   ["ItemsFailed", "items failed"],
   ["JobVanished", "deleted from outside"],
+  ["MaxFailedIndexesExceeded", "too many of its pods failed"],
+  ["PodFailurePolicy", "ended by its failure policy"],
+  ["StartDeadlineExceeded", "did not start in time"],
+]);
+
+/** The reasons of runs and of attempts. */
+const WORDS = new Map([
+  ...RUN_WORDS,
+  ["ContainerCannotRun", "could not start"],
+  ["ContainerStatusUnknown", "container lost"],
+  ["DeletionByPodGC", "machine lost"],
+  ["DeletionByTaintManager", "evicted"],
+  ["Evicted", "evicted"],
+  ["EvictionByEvictionAPI", "evicted"],
   ["KeeperLost", "its supervisor was killed"],
   ["Lost", "disappeared"],
-  ["MaxFailedIndexesExceeded", "too many of its pods failed"],
   ["NodeLost", "node stopped or lost"],
   ["NodeShutdown", "machine shut down"],
   ["OOMKilled", "out of memory"],
   ["PodDeleted", "pod deleted"],
-  ["PodFailurePolicy", "ended by its failure policy"],
   ["PreemptionByScheduler", "preempted"],
-  ["StartDeadlineExceeded", "did not start in time"],
   ["StartError", "could not start"],
   ["Terminated", "machine shut down"],
   ["TerminationByKubelet", "evicted"],
 ]);
+
+const INIT_FAILED = "init container failed";
 
 /** The reasons of a run whose cause is the end of its last attempt. */
 const ENDED_BY_ATTEMPT = ["BackoffLimitExceeded", "PodFailurePolicy"];
@@ -91,12 +98,41 @@ export function causeText(run) {
     return `${number(items.Failed)} of ${count(items.Total, "item")} failed`;
   if (ENDED_BY_ATTEMPT.includes(reason)) {
     const ofAttempt = attemptReason(run);
-    if (ofAttempt.startsWith("Init:")) return "init container failed";
+    if (ofAttempt.startsWith("Init:")) return INIT_FAILED;
     if (!PLAIN_EXITS.includes(ofAttempt)) return WORDS.get(ofAttempt) ?? ofAttempt;
     if (code) return `exit ${code}`;
   }
   return WORDS.get(reason) ?? reason;
 }
+
+/**
+ * The reason of the runs whose cause is shown in these words, or that has this name in any case. Null for other text.
+ *
+ * @param {string} text
+ */
+export function reasonFor(text) {
+  const words = text.toLowerCase();
+  if (words.startsWith("timed out")) return "DeadlineExceeded";
+  if (/items? failed$/.test(words)) return "ItemsFailed";
+  const isNamed = (/** @type {string[]} */ [reason, shown]) => words === shown || words === reason.toLowerCase();
+  const ofRun = [...RUN_WORDS].find(isNamed);
+  if (ofRun) return ofRun[0];
+  const isOfAttempt = [...WORDS].some(isNamed) || words === INIT_FAILED || /^exit -?\d+$/.test(words);
+  return isOfAttempt ? "BackoffLimitExceeded" : null;
+}
+
+/**
+ * A text of the service about failed attempts, as a sentence: "the last of 2 attempts failed with exit code 1".
+ *
+ * @param {string} detail
+ */
+export const attemptsInWords = (detail) =>
+  detail
+    .replace(/(\d+) attempts failed, the last:/, "the last of $1 attempts failed:")
+    .replace(/^(attempt \d+):/, "$1 failed:")
+    .replace(/ failed: (\w+)( with exit code -?\d+)/, (_, reason, exit) =>
+      PLAIN_EXITS.includes(reason) ? ` failed${exit}` : ` failed${exit}: ${reason}`,
+    );
 
 /**
  * Whether the run's last line of output can be its error. A program that was killed has printed only its progress.

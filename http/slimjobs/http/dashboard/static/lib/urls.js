@@ -1,8 +1,10 @@
 // The URLs of the views. Those of jobs begin with `#/`, the others do not, so a job may be called `runs`.
 
-/** "?a=1", without the parameters that are null or empty. */
+/** "?a=1", without the parameters that are null or empty. One with a list of values is repeated. */
 export function queryString(parameters = {}) {
-  const given = Object.entries(parameters).filter(([, value]) => value != null && value !== "");
+  const given = Object.entries(parameters)
+    .flatMap(([name, values]) => [values].flat().map((value) => [name, value]))
+    .filter(([, value]) => value != null && value !== "");
   return given.length ? `?${new URLSearchParams(given)}` : "";
 }
 

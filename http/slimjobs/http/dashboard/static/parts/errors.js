@@ -10,7 +10,7 @@ import { MINUTE, now, shorten } from "../lib/format.js";
 import { service } from "../lib/service.js";
 import { lastLine } from "../lib/terminal.js";
 import { storedToken } from "../lib/token.js";
-import { batchesOf } from "./run-ids.js";
+import { batchesOf, runsWithIds } from "./run-ids.js";
 import { statusOf } from "./widgets.js";
 
 /**
@@ -90,14 +90,31 @@ export async function loadErrors(ids) {
 }
 
 /**
- * Copies of these runs, in which the failed ones have `error`. A cancelled run has none.
+ * What has followed these failures, by their ids. Unlike an error, that changes.
+ *
+ * @param {string[]} ids
+ */
+async function loadSequels(ids) {
+  try {
+    return new Map((await runsWithIds(ids, { results: true })).map((run) => [run.Id, run]));
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    return new Map();
+  }
+}
+
+/**
+ * Copies of these runs, in which the failed ones have `error`, and the fields that say what has followed, such as
+ * `Dismissal`. A cancelled run has none.
  *
  * @template {Run} T
  * @param {T[]} runs
  */
 export async function withErrors(runs) {
-  const errors = await loadErrors(runs.filter((run) => statusOf(run) === "Failed").map((run) => run.Id));
-  return runs.map((run) => ({ ...run, error: errors.get(run.Id) }));
+  const failed = runs.filter((run) => statusOf(run) === "Failed").map((run) => run.Id);
+  const errors = await loadErrors(failed);
+  const sequels = await loadSequels(failed);
+  return runs.map((run) => ({ ...sequels.get(run.Id), ...run, error: errors.get(run.Id) }));
 }
 
 /**

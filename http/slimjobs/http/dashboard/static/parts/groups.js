@@ -10,6 +10,7 @@ import { card, link } from "./widgets.js";
 
 const HEIGHT = 12;
 const MAX_FAILED_SHOWN = 10;
+const MAX_REPAIRS_CHECKED = 1000;
 
 /** A group counts its deleted items as failed. */
 const FAILED = "Failed,Deleted";
@@ -25,6 +26,14 @@ const PARTS = {
 /** Some failed items of a group; null for other runs, and if none has failed. */
 export const loadFailedItems = ({ Id: group, Progress: progress }) =>
   progress?.Failed ? getJson("runs", { group, status: FAILED, limit: MAX_FAILED_SHOWN }).then(withErrors) : null;
+
+/** Whether each failed item has a retry that succeeded. `shown` are from `loadFailedItems`. */
+export async function areItemsRepaired({ Id: group, Progress: progress }, shown) {
+  if (!shown?.length || !shown.every((item) => item.SucceededRetry)) return false;
+  const query = { group, status: FAILED, results: true, limit: MAX_REPAIRS_CHECKED };
+  const items = shown.length < progress.Failed ? await getJson("runs", query) : shown;
+  return items.filter((item) => item.SucceededRetry).length === progress.Failed;
+}
 
 function progressBar(progress) {
   const percent = (items) => `${(100 * items) / (progress.Total || 1)}%`;

@@ -4,6 +4,7 @@ import { download } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { inputTime, parseTime } from "../lib/format.js";
 import { currentUrl, navigate, urlWith } from "../lib/urls.js";
+import { PASTED_FORMS } from "./pasted-filters.js";
 import { perform, toast } from "./toasts.js";
 import { button, buttons, select } from "./widgets.js";
 
@@ -12,7 +13,8 @@ export const PAGE_SIZE = 50;
 /** The filters with these names from a URL's query. Times that cannot be read go on, for the service to refuse. */
 export function filterOf(query, names) {
   const valueOf = (name) =>
-    (["from", "to", "activeAt", "queuedAt"].includes(name) && parseTime(query[name])) || query[name];
+    (["from", "to", "activeAt", "queuedAt"].includes(name) && parseTime(query[name])) ||
+    (PASTED_FORMS[name]?.(query[name]) ?? query[name]);
   return Object.fromEntries(names.filter((name) => query[name]).map((name) => [name, valueOf(name)]));
 }
 
@@ -97,10 +99,18 @@ export function pager(cursor, next) {
   );
 }
 
+/** Saves all rows that match what the form shows, and submits the form if that was only typed. */
 export const csvButton = (path, filter) =>
-  button("Download CSV", () =>
+  button("Download CSV", () => {
+    const form = document.querySelector("form.filters");
+    if (!form.reportValidity()) return;
+    const inputs = [...form.querySelectorAll("input[name]")];
+    if (inputs.some((input) => input.value !== input.defaultValue)) form.requestSubmit();
+    const names = inputs.map((input) => input.name);
+    const others = Object.entries(filter).filter(([name]) => !names.includes(name));
+    const query = { ...Object.fromEntries(others), ...filterOf(currentUrl().query, names), format: "csv" };
     perform(`download ${path}`, async () => {
       const progress = toast("Downloading…", "waiting");
-      await download(path, { ...filter, format: "csv" }, `${path}.csv`).finally(() => progress.remove());
-    }),
-  );
+      await download(path, query, `${path}.csv`).finally(() => progress.remove());
+    });
+  });

@@ -3,7 +3,7 @@
 import { h } from "../lib/dom.js";
 import { shorten } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
-import { quiet } from "./widgets.js";
+import { quiet, wholeWords } from "./widgets.js";
 
 /** " from 1 to 9", as far as an integer has bounds. */
 export const rangeOf = ({ Minimum: least, Maximum: most }) =>
@@ -19,7 +19,7 @@ export const parameterValues = (values) =>
 /** The arguments and parameters of a run or schedule, for a cell of a table. */
 export function inputOf({ Args: args, Parameters: values }, length) {
   const text = [joinWords(args ?? []), ...assignments(values)].filter(Boolean).join(" ");
-  return text ? h("code", null, shorten(text, length)) : null;
+  return text ? h("code", null, wholeWords(shorten(text, length))) : null;
 }
 
 export function parameterDeclarations(declarations) {

@@ -44,7 +44,16 @@ export function waitedFor(run) {
   return wasNeverDue ? "" : between(dueAt(run), end);
 }
 
-export const ranFor = (run) => (isUnstarted(run) ? "" : between(run.StartTimestamp, run.FinishTimestamp));
+/** `StartTimestamp` is only when the run got its slot. A group makes no attempt, and that of a success may be unseen. */
+export const hasStarted = (run) => run.Attempts > 0 || Boolean(run.Progress) || run.Status === "Succeeded";
+
+export const ranFor = (run) => (hasStarted(run) ? between(run.StartTimestamp, run.FinishTimestamp) : "");
+
+/** The dismissal of a job or a schedule says nothing about a failure whose work was no longer missing. */
+export const isDismissed = (run) =>
+  statusOf(run) === "Failed" && Boolean(run.Dismissal) && run.DismissedWhileOpen !== false;
+
+export const runStatus = (run) => (isDismissed(run) ? status("Failed", "neutral") : status(statusOf(run)));
 
 function progressText({ Total: total, Succeeded: succeeded, Failed: failed }) {
   if (succeeded + failed === total) return `${failed ? `${number(failed)} of ` : ""}${count(total, "item")}`;
@@ -53,6 +62,7 @@ function progressText({ Total: total, Succeeded: succeeded, Failed: failed }) {
 
 /** What there is to say beside the status. */
 function statusDetail(run) {
+  if (run.Stopping) return "";
   if (isDelayed(run)) return ["due ", time(run.NotBeforeTimestamp)];
   if (run.PositionInQueue > 0) return `#${number(run.PositionInQueue)}`;
   if (run.Progress && statusOf(run) === run.Status) return progressText(run.Progress);
@@ -64,23 +74,21 @@ function statusDetail(run) {
   return shorten(run.Status === "Failed" ? (run.error?.cause ?? causeText(run)) : run.Reason, 40);
 }
 
-/** Says that another run has taken over the work of this one. */
-export function successorBadge(run) {
-  if (run.RequeuedAs || run.ReplacedBy) return badge(run.RequeuedAs ? "Requeued" : "Replaced");
-  return Boolean(run.Retried || run.Retries?.length) && badge("Retried");
+/** Says that another run has taken over the work of this one, or that somebody has given it up. */
+export function sequelBadges(run) {
+  const retried = Boolean(run.Retried || run.Retries?.length) && "Retried";
+  const successor = run.RequeuedAs ? "Requeued" : run.ReplacedBy ? "Replaced" : retried;
+  return [isDismissed(run) && "Dismissed", successor].filter(Boolean).map((text) => badge(text));
 }
 
-/** `error` needs runs from `withErrors`. */
+/** `error`, and a dismissal in `status`, need runs from `withErrors`. */
 export const RUN_COLUMNS = {
   run: { title: "Run", kind: "plain run-id", cell: (run) => runLink(run.Job, run.Id) },
   job: { title: "Job", kind: "plain name", cell: (run) => jobLink(run.Job) },
   status: {
     title: "Status",
     kind: "plain",
-    cell: (run) => [
-      joined([status(statusOf(run)), statusDetail(run) && quiet(statusDetail(run))]),
-      successorBadge(run),
-    ],
+    cell: (run) => [joined([runStatus(run), statusDetail(run) && quiet(statusDetail(run))]), sequelBadges(run)],
   },
   error: { title: "Error", kind: "text plain wide", cell: (run) => errorDetail(run.error) },
   args: { title: "Arguments", kind: "text plain wide", cell: (run) => inputOf(run, MAX_ARGUMENT_CHARACTERS) },
@@ -107,11 +115,11 @@ function withOneWideColumn(columns, runs) {
   return columns.filter((column) => column !== error).map((column) => (column === args ? both : column));
 }
 
-export const runsTable = (columns, runs, emptyText) =>
+export const runsTable = (columns, runs, emptyText, hint) =>
   table(
     withOneWideColumn(columns, runs),
     runs,
     (run) => run.Id,
-    absence(emptyText),
+    joined([absence(emptyText), hint]),
     (run) => runUrl(run.Job, run.Id),
   );

@@ -3,9 +3,8 @@
 import { h } from "../lib/dom.js";
 import { shorten } from "../lib/format.js";
 import { urlWith } from "../lib/urls.js";
+import { isAssignment } from "./pasted-filters.js";
 import { notice } from "./widgets.js";
-
-const ASSIGNMENT = /^[A-Za-z_]\w*=/;
 
 /**
  * The warning before an action on runs that a search has found. The filter by parameter is exact, and needs none.
@@ -22,10 +21,10 @@ export function searchWarning(text) {
 /**
  * Offers the exact filter for a search of the form `NAME=VALUE`, unless that filter is in use.
  *
- * @param {{q?: string, param?: string}} filter
+ * @param {{q?: string, param?: unknown}} filter
  */
 export function exactFilterOffer({ q: text, param }) {
-  if (!text || param || !ASSIGNMENT.test(text)) return null;
+  if (!text || param || !isAssignment(text)) return null;
   const offer = h("a", { href: urlWith({ q: null, param: text, continue: null }) }, "Show only this value");
   return notice("exact", "waiting", "The search also finds longer values. ", offer);
 }

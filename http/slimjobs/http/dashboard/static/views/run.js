@@ -4,9 +4,9 @@ import { phasesChart } from "../charts/phases.js";
 import { openRunDismissal } from "../dialogs/dismissals.js";
 import { retryRun } from "../dialogs/retry.js";
 import { cancelRun, deleteRun, startRun } from "../dialogs/runs.js";
-import { openTriggerLike } from "../dialogs/trigger.js";
+import { openTriggerOf } from "../dialogs/trigger.js";
 import { ApiError, getJson } from "../lib/api.js";
-import { timeoutText } from "../lib/causes.js";
+import { attemptsInWords, timeoutText } from "../lib/causes.js";
 import { h } from "../lib/dom.js";
 import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
 import { isExternal, may, mayUse } from "../lib/service.js";
@@ -15,10 +15,10 @@ import { runUrl, runsUrl } from "../lib/urls.js";
 import { explainMissingRun } from "../parts/absence.js";
 import { comparisonCard } from "../parts/comparison.js";
 import { definitionFacts } from "../parts/definition.js";
-import { failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.js";
+import { areItemsRepaired, failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.js";
 import { OutputCard } from "../parts/output-card.js";
 import { parameterValues } from "../parts/parameters.js";
-import { isDelayed, ranFor, successorBadge, waitedFor } from "../parts/runs.js";
+import { hasStarted, isDelayed, isDismissed, ranFor, runStatus, sequelBadges, waitedFor } from "../parts/runs.js";
 import { eventSentence } from "../parts/sentences.js";
 import { usageFacts } from "../parts/usage.js";
 import {
@@ -39,7 +39,6 @@ import {
   quiet,
   runLink,
   scheduleLink,
-  status,
   statusOf,
   table,
   time,
@@ -74,7 +73,9 @@ async function loadRun(id, knownJob, before) {
     };
   }
   const isGone = run.Events.some(({ Type }) => Type === "RunsExpired" || Type === "RunDeleted");
-  return { ...run, failedItems: await loadFailedItems(run), live: isGone ? null : await loadLive(run.Job) };
+  const failedItems = await loadFailedItems(run);
+  const isRepaired = !run.SucceededRetry && (await areItemsRepaired(run, failedItems));
+  return { ...run, failedItems, isRepaired, live: isGone ? null : await loadLive(run.Job) };
 }
 
 /** Leads to the run that has taken over the work of this one, if there is one. */
@@ -86,7 +87,7 @@ function successorButton(run) {
 
 /** A requeued run is no failure yet, and a retry or a make-up that has succeeded leaves nothing to dismiss. */
 const isDismissible = (run) =>
-  statusOf(run) === "Failed" && !(run.Dismissal || run.RequeuedAs || run.SucceededRetry || run.MadeUpBy);
+  statusOf(run) === "Failed" && !(isDismissed(run) || run.RequeuedAs || run.SucceededRetry || run.MadeUpBy);
 
 /** Whether an external viewer may only look at the run. A run of an older release lacks `External`, and is open. */
 const isOffLimits = (run) => isExternal() && run.LogEvents[0]?.External === false;
@@ -97,36 +98,38 @@ const wasTriggeredExternally = ({ LogEvents: [enqueued] }) => enqueued?.External
 const hiddenOutputCard = () =>
   card("Output", null, note("This run was not triggered externally, so only callers with a role see what it wrote."));
 
+/** A group whose items were retried one by one still needs its own retry, which starts its follow-ups. */
+function retryText(run) {
+  if (!run.Progress) return run.Retries.length ? "Retry again" : "Retry";
+  if (run.Progress.Failed === 0 || run.SucceededRetry) return null;
+  return run.isRepaired ? "Complete the group" : "Retry failed items";
+}
+
 function controls(run) {
   const canRetry = hasEnded(run) && (isExternal() ? wasTriggeredExternally(run) : may("operate"));
   const successor = successorButton(run);
-  const needsRetry = run.Status !== "Succeeded" && !successor && !run.Dismissal;
-  const retryText = run.Progress ? "Retry failed items" : run.Retries.length ? "Retry again" : "Retry";
+  const needsRetry = run.Status !== "Succeeded" && !successor && !isDismissed(run);
   return [
     mayUse("operate") && !isOffLimits(run) && run.live && button("Delete", () => deleteRun(run)),
     mayUse("trigger") && !isOffLimits(run) && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
     may("operate") && isDismissible(run) && button("Dismiss", () => openRunDismissal(run)),
-    mayUse("trigger") && button("Trigger with changes", () => openTriggerLike(run)),
+    mayUse("trigger") && button("Trigger with changes", () => openTriggerOf(run.Job, run)),
     may("operate") && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
-    canRetry &&
-      !(run.Progress && run.Progress.Failed === 0) &&
-      button(retryText, () => retryRun(run, true), { kind: needsRetry && "primary" }),
+    canRetry && retryText(run) && button(retryText(run), () => retryRun(run, true), { kind: needsRetry && "primary" }),
     successor,
   ];
 }
-
-const isStopping = (run) => Boolean(run.live?.Why.some((why) => why.Kind === "Stopping"));
 
 /** A reason to wait. The service names the whole pause after a failed attempt; this adds what is left of it. */
 function whyText({ Detail: detail, NextAttemptTimestamp: dueAt }) {
   if (dueAt === undefined) return withLocalTimes(detail);
   const left = dueAt - now();
-  return `${detail} (${left < SECOND ? "the next attempt is due" : `${elapsed(left)} left`})`;
+  return `${attemptsInWords(detail)} (${left < SECOND ? "the next attempt is due" : `${elapsed(left)} left`})`;
 }
 
 function whyTitle(run) {
   if (run.live.Why.some((why) => why.Kind === "Stuck")) return "Stuck";
-  if (isStopping(run)) return "Stopping";
+  if (run.live.Why.some((why) => why.Kind === "Stopping")) return "Stopping";
   if (isDelayed(run)) return ["Due ", ago(run.NotBeforeTimestamp), ", at ", time(run.NotBeforeTimestamp)];
   return run.PositionInQueue > 0 ? `Waiting at position ${number(run.PositionInQueue)}` : "Waiting";
 }
@@ -149,7 +152,7 @@ function causeFirst(run, summary) {
   const failure = run.LogEvents.findLast((each) => each.Type === "RunFailed");
   const detail = failure?.ReplacedBy ? `replaced by the run ${failure.ReplacedBy}` : failure?.Detail;
   const timeout = timeoutText(failure ?? { Reason: run.Reason, Detail: summary.Detail }, run);
-  const cause = timeout ?? detail;
+  const cause = timeout ?? attemptsInWords(detail ?? "");
   return cause ? [cause[0].toUpperCase() + cause.slice(1), " ", quiet(`(${(failure ?? run).Reason})`)] : null;
 }
 
@@ -158,8 +161,7 @@ function dismissalNotice({ At: at, Caller: caller, Reason: reason }) {
   return notice("dismissal", "neutral", "It was dismissed at ", time(at), caller && ` by ${callerName(caller)}`, ending);
 }
 
-const isDismissed = (run) => statusOf(run) === "Failed" && Boolean(run.Dismissal);
-const isOpenFailure = (run) => statusOf(run) === "Failed" && !run.Dismissal;
+const isOpenFailure = (run) => statusOf(run) === "Failed" && !isDismissed(run);
 
 function outcomeNotice(run) {
   const event = (type) => run.Events.findLast((each) => each.Type === type);
@@ -223,7 +225,7 @@ function runFacts(run) {
     ["Day", run.ScheduledDate && link(runsUrl({ job: run.Job, day: run.ScheduledDate }), run.ScheduledDate)],
     ["Triggered", at(run.InQueueTimestamp)],
     ["Due", at(run.NotBeforeTimestamp)],
-    ["Started", at(run.StartTimestamp)],
+    [hasStarted(run) ? "Started" : "Got a slot", at(run.StartTimestamp)],
     ["Ended", at(run.FinishTimestamp)],
     ["Waited", waitedFor(run)],
     ["Ran", ranFor(run)],
@@ -262,11 +264,6 @@ const eventsTable = (run) =>
     "No events.",
   );
 
-const runStatus = (run) =>
-  isDismissed(run)
-    ? [status("Failed", "neutral"), badge("Dismissed")]
-    : status(isStopping(run) ? "Stopping" : statusOf(run));
-
 export function runView(query, job, id) {
   const source = new Source(() =>
     loadRun(id, job, source.value).catch((error) => Promise.reject(explainMissingRun(id, error))),
@@ -280,7 +277,7 @@ export function runView(query, job, id) {
     return [
       pageHeader(
         [jobLink(run.Job), quiet(" / "), h("span", { class: "id" }, run.Id)],
-        [runStatus(run), successorBadge(run)],
+        [runStatus(run), sequelBadges(run)],
         controls(run),
       ),
       run.live?.Why.length > 0 && whyNotice(run),

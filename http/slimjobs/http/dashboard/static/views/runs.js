@@ -21,6 +21,7 @@ import {
   textFilter,
   timeFilter,
 } from "../parts/lists.js";
+import { noMatchHint } from "../parts/pasted-filters.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { exactFilterOffer } from "../parts/search-warning.js";
 import { button, buttons, loaded, pageHeader } from "../parts/widgets.js";
@@ -183,16 +184,17 @@ export function runsView(query) {
         ],
         value.items,
         emptyText,
+        noMatchHint(query),
       ),
       pager(query.continue, value.next),
     ];
   }
 
   const draw = () => [
-    pageHeader("Runs", null, csvButton("runs", filter)),
+    pageHeader("Runs", null, csvButton("runs", { ...filter, allColumns: true })),
     filterForm([
       textFilter("Arguments or id", "q", query, "Search", "search"),
-      textFilter("Parameter", "param", query, "NAME=VALUE"),
+      textFilter("Parameter", "param", query, "NAME=VALUE", "parameter"),
       jobs.field(),
       choiceFilter("Status", "status", query, STATUSES),
       textFilter("Reason", "reason", query, "Any"),

@@ -87,7 +87,11 @@ def test_token_needs_our_namespace_and_audience(cluster: CallersNamespace) -> No
 
 
 def test_missing_review_permission_affects_only_tokens(cluster: CallersNamespace) -> None:
+    def offers_tokens() -> bool:
+        return "ServiceAccount" in cluster.node.get("/whoami")["TokenKinds"]
+
     binding = cluster.rights[-1]
+    cluster.node.until(offers_tokens, "/whoami offers tokens")
     first = cluster.token()
     assert cluster.status_with_token(first) == ALLOWED
     assert cluster.admin.request("DELETE", f"{path_of(binding)}/{TOKENS}").status == 200
@@ -95,6 +99,7 @@ def test_missing_review_permission_affects_only_tokens(cluster: CallersNamespace
     cluster.node.until(lambda: cluster.status_with_token(first) == FORBIDDEN, "the cached review has expired")
     cluster.until_status_from(cluster.start("caller"), ALLOWED)
     assert cluster.status_from("127.0.0.1") == ALLOWED
+    cluster.node.until(lambda: not offers_tokens(), "/whoami offers none")
     apply(cluster.admin, [binding])
     cluster.node.until(lambda: cluster.status_with_token(cluster.token()) == ALLOWED, "the right is back")
     cluster.node.stop()

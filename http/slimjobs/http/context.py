@@ -99,7 +99,8 @@ class ApiSettings(msgspec.Struct, frozen=True):
     user_header: str | None = None
     groups_header: str | None = None
     access_tokens: AccessTokens | None = None
-    service_account_tokens: bool = False
+    reviews_tokens: Callable[[], Awaitable[bool]] | None = None
+    """Whether the node can check the token of a service account. None if it has no Kubernetes."""
     cors_origins: tuple[str, ...] = ()
     orchestrator: OrchestratorKind | None = None
     refuses_container_jobs: bool = False
@@ -135,7 +136,6 @@ def api_settings(
         cors_origins=settings.cors_allow_origin,
         orchestrator=settings.orchestrator,
         refuses_container_jobs=settings.refuses_container_jobs,
-        service_account_tokens=settings.orchestrator is OrchestratorKind.KUBERNETES,
     )
 
 

@@ -1,18 +1,14 @@
-"""A node in a pod derives its installation from its StatefulSet, and warns if its directory is not on a volume."""
-
-from pathlib import Path
+"""A node in a pod derives its installation from its StatefulSet."""
 
 import pytest
-from structlog.testing import capture_logs
 
 from slimjobs.core.configuration.settings import setting_types
 from slimjobs.core.configuration.settings.host import Environment
 from slimjobs.core.configuration.settings.stateful_set import StatefulSet
 from slimjobs.deploy.cli.arguments.options import load_settings
-from slimjobs.deploy.server.installation import MOUNT_INFO, warn_without_volume, with_installation
+from slimjobs.deploy.server.installation import with_installation
 from slimjobs.deploy.server.peer_discovery import OwnPod
-from tests.support.nodes import node, slimjobs
-from tests.support.ports import free_port
+from tests.support.nodes import slimjobs
 
 
 @pytest.fixture
@@ -57,42 +53,3 @@ def test_invalid_installation_is_refused():
     assert refused.returncode == 2
     assert "SlimFaas__Installation" in refused.stderr
     assert "label value" in refused.stderr
-
-
-@pytest.mark.parametrize(
-    ("directory", "warns"),
-    [("/database", False), ("/database/new", False), ("/my data/log", False), ("/database2", True), ("/etc", True)],
-)
-def test_warns_only_for_a_directory_outside_every_volume(tmp_path, directory, warns):
-    mount_info = tmp_path / "mountinfo"
-    mount_info.write_text(
-        "700 600 0:50 / / rw,relatime - overlay overlay rw\n"
-        "701 700 8:16 / /database rw,relatime - ext4 /dev/sdb rw\n"
-        "702 700 8:32 / /my\\040data rw,relatime - ext4 /dev/sdc rw\n"
-        "703 700 8:1 /pods/1/etc-hosts /etc/hosts rw - ext4 /dev/sda1 rw\n"
-    )
-    with capture_logs() as messages:
-        warn_without_volume(Path(directory), mount_info)
-    assert ["not on a volume" in message["event"] for message in messages] == [True] * warns
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("in_pod", [False, True])
-def test_node_warns_of_the_root_file_system_only_in_a_pod(tmp_path, in_pod):
-    if tmp_path.stat().st_dev != Path("/").stat().st_dev or " /tmp " in MOUNT_INFO.read_text():
-        pytest.skip("the temporary directory is on a mount of its own")
-    pod = {
-        "KUBERNETES_SERVICE_HOST": "127.0.0.1",
-        "SlimData__Name": "a",
-        "SlimData__Peers": f"a=127.0.0.1:{free_port()}",
-    }
-    with node(tmp_path, **(pod if in_pod else {})) as serving:
-        serving.ready().stop()
-        assert len(serving.logged("the data directory is not on a volume")) == in_pod
-
-
-def test_symbolic_link_to_a_real_mount_gives_no_warning(tmp_path):
-    (tmp_path / "link").symlink_to("/proc")
-    with capture_logs() as messages:
-        warn_without_volume(tmp_path / "link" / "data")
-    assert messages == []

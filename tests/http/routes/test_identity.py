@@ -23,6 +23,11 @@ INGRESS = {"x-forwarded-for": "203.0.113.7"}
 
 
 class Accounts(NullAuthenticator):
+    has_right = True
+
+    async def reviews_tokens(self):
+        return self.has_right
+
     async def has_token(self, token, address):
         assert token != BOB, "a named token needs no review"
         return token == ACCOUNT
@@ -52,9 +57,14 @@ async def node():
 
 
 @pytest.fixture
-async def client(node, tokens):
-    settings = ApiSettings((ip_network(TRUSTED),), access_tokens=tokens, service_account_tokens=True)
-    async with running(node, settings, authenticator=Accounts()) as client:
+def accounts():
+    return Accounts()
+
+
+@pytest.fixture
+async def client(node, tokens, accounts):
+    settings = ApiSettings((ip_network(TRUSTED),), access_tokens=tokens, reviews_tokens=accounts.reviews_tokens)
+    async with running(node, settings, authenticator=accounts) as client:
         yield client
 
 
@@ -81,7 +91,18 @@ async def test_whoami_classifies_the_caller(client, address, headers, expected):
     shown = (await client.get("/whoami", headers)).json
     assert (shown["Internal"], shown["Name"], shown["TokenRefused"], shown["Reason"]) == expected
     assert ("EventLevel" in shown) == shown["Internal"]
-    assert (shown["Address"], shown["SignIn"], shown["TokenKinds"]) == (address, True, ["Named", "ServiceAccount"])
+    kinds = ["Named"] if INGRESS.keys() <= headers.keys() else ["Named", "ServiceAccount"]
+    assert (shown["Address"], shown["SignIn"], shown["TokenKinds"]) == (address, True, kinds)
+
+
+async def test_whoami_offers_no_account_token_that_the_node_may_not_review(client, accounts):
+    accounts.has_right = False
+    assert (await client.get("/whoami")).json["TokenKinds"] == ["Named"]
+
+
+async def test_whoami_offers_no_account_token_to_a_page_of_another_origin(client):
+    shown = (await client.get("/whoami", {"origin": "https://example.com"})).json
+    assert "ServiceAccount" not in shown["TokenKinds"]
 
 
 async def test_whoami_offers_no_sign_in_without_tokens(external_client):

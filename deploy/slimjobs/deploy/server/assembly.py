@@ -86,6 +86,7 @@ async def run_node(
     access: Access | None = None,
     pod: OwnPod | None = None,
     in_pod: bool = False,
+    volume_problems: tuple[str, ...] = (),
     *,
     task_status: trio.TaskStatus[RunningNode] = trio.TASK_STATUS_IGNORED,
 ) -> None:
@@ -144,6 +145,7 @@ async def run_node(
             nursery, node, history, WebhookTask(node, source, NotificationLinks(settings.public_url, settings.logs_url))
         )
         node.report_problems("local users", user_problems)
+        node.report_problems("volume", volume_problems)
         source.use_runner(backend.enforces_resources)
         _start_periodic_tasks(
             nursery, node, settings, source=source, declaration=declaration, folder=folder, tokens=tokens
@@ -153,7 +155,9 @@ async def run_node(
             nursery.start_soon(backend.patch_right.review_forever, partial(node.report_attention, "gates"))
         nursery.start_soon(_set_ready, node, running)
         api_options = limit_connections(api_settings(settings, _local_token(settings), tokens, in_pod=in_pod))
-        api_options = msgspec.structs.replace(api_options, enforces_resources=backend.enforces_resources)
+        api_options = msgspec.structs.replace(
+            api_options, enforces_resources=backend.enforces_resources, reviews_tokens=backend.reviews_tokens
+        )
         task_status.started(running)
         closing = trio.Event()
         nursery.start_soon(_prepare_shutdown, node, settings, stateful_set, stop, closing)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -30,6 +30,8 @@ class Backend(NamedTuple):
     authenticator: Authenticator
     api: Api | None = None
     patch_right: PatchRight | None = None
+    reviews_tokens: Callable[[], Awaitable[bool]] | None = None
+    """Whether the authenticator can check the token of a service account."""
     identify_runner: Callable[[Callable[[str], None]], None] = lambda _: None
     """Calls its argument with the id of the shared runner, now and whenever that changes."""
     enforces_resources: Callable[[], bool] = lambda: False
@@ -62,7 +64,7 @@ async def open_kubernetes(
         open_discovery(api, namespace) as discovery,
         open_authenticator(api, namespace) as authenticator,
     ):
-        yield Backend(jobs, discovery, authenticator, api, jobs.patch_right)
+        yield Backend(jobs, discovery, authenticator, api, jobs.patch_right, authenticator.reviews_tokens)
 
 
 @asynccontextmanager

@@ -23,7 +23,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.assembly import RunningNode, run_node
 from slimjobs.deploy.server.directory import DirectoryUnusable
 from slimjobs.deploy.server.heap import memory_budget, release_free_memory
-from slimjobs.deploy.server.installation import warn_without_volume, with_installation
+from slimjobs.deploy.server.installation import with_installation
 from slimjobs.deploy.server.log_messages import configure_logging
 from slimjobs.deploy.server.peer_discovery import find_peers
 from slimjobs.deploy.server.peering import PortUnavailable
@@ -50,8 +50,6 @@ def serve_until_stopped(
         )
     source = load_configuration(settings)
     access = load_access(settings, service_account)
-    if POD_VARIABLE in os.environ:
-        warn_without_volume(settings.directory)
     with failures_as_exit_codes(EXIT_CODES), waiting_for_threads():
         trio.run(_serve, settings, source, service_account, access)
 
@@ -117,10 +115,17 @@ async def _serve(settings: Settings, source: ConfigurationSource, service_accoun
         settings, pod = await find_peers(settings, os.environ, service_account)
         watched_pod = pod if isinstance(access, PodAccess) else None  # otherwise Kubernetes may be another cluster
         in_pod = POD_VARIABLE in os.environ  # a pod need not mount a service account
+        volume_problems: tuple[str, ...] = ()
+        if in_pod:
+            from slimjobs.deploy.server.volume import find_volume  # a node outside a pod does not need it
+
+            settings, volume_problems = await find_volume(settings, os.environ, service_account)
         in_pod |= settings.orchestrator is OrchestratorKind.DOCKER and in_container()
         if isinstance(access, PodAccess):
             settings = with_installation(settings, detect_environment(os.environ, service_account), pod)
-        running: RunningNode = await nursery.start(run_node, settings, source, stop, access, watched_pod, in_pod)
+        running: RunningNode = await nursery.start(
+            run_node, settings, source, stop, access, watched_pod, in_pod, volume_problems
+        )
         started.set()
         nursery.start_soon(_log_when_ready, running, settings)
         await running.ended.wait()

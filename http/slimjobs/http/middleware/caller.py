@@ -36,6 +36,8 @@ class Caller(msgspec.Struct, frozen=True):
     """What a 403 adds, since this caller probably expected more rights."""
     may_use_local_token: bool = False
     """It has signed in with the node's local token, or it is external and could do so."""
+    may_use_account_token: bool = True
+    """False if a service account's token would be ignored, because of the page or the proxy that it comes from."""
     commands_as_admin: bool = False
     """It is a pod or service account with the default role. See `command_rights`."""
 

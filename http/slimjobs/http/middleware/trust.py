@@ -180,14 +180,21 @@ class TrustPolicy:
         elif self._groups_header and self._is_proxy(peer):
             caller = await self._by_connection(peer, local, headers, None, cross_origin, connection)
             if not cross_origin:
-                caller = self._as_proxy_user(caller, headers)
+                caller = msgspec.structs.replace(self._as_proxy_user(caller, headers), may_use_account_token=False)
         else:
             caller = await self._by_connection(peer, local, headers, token, cross_origin, connection)
             if self._user_header in headers and self._is_proxy(peer):
                 user = actor_text(headers[self._user_header].decode(errors="replace"))
                 caller = msgspec.structs.replace(caller, user=user)
         if named is not None:
-            return Caller(caller.address, named.rights, caller.identity, named.name, credential=named)
+            return Caller(
+                caller.address,
+                named.rights,
+                caller.identity,
+                named.name,
+                credential=named,
+                may_use_account_token=caller.may_use_account_token,
+            )
         if authorization and _CLAIMS_BEARER.search(authorization):
             caller = self._with_unknown_token(caller, token)
         if takes_local_token and not caller.rights.has_role:
@@ -232,9 +239,9 @@ class TrustPolicy:
         address = self._by_network(client or peer).address
         is_workload = False
         if cross_origin:
-            caller = Caller(address, EXTERNAL, reason=OTHER_ORIGIN, cross_origin=True)
+            caller = Caller(address, EXTERNAL, reason=OTHER_ORIGIN, cross_origin=True, may_use_account_token=False)
         elif client is None:
-            caller = Caller(address, EXTERNAL, reason=UNKNOWN_PROXY)
+            caller = Caller(address, EXTERNAL, reason=UNKNOWN_PROXY, may_use_account_token=False)
         else:
             caller = self._by_address(client, headers, is_forwarded, connection)
             if not caller.rights.has_role:
@@ -310,7 +317,9 @@ class TrustPolicy:
                 "'Service meshes' in docs/access.md",
                 address=address,
             )
-        return Caller(address, EXTERNAL, reason=OTHER_ORIGIN if cross_origin else SIDECAR, cross_origin=cross_origin)
+        if cross_origin:
+            return Caller(address, EXTERNAL, reason=OTHER_ORIGIN, cross_origin=True, may_use_account_token=False)
+        return Caller(address, EXTERNAL, reason=SIDECAR)
 
     async def _by_token(self, external: Caller, token: str | None) -> Caller:
         """A caller that is external unless this is the token of a service account."""

@@ -29,6 +29,8 @@ from slimjobs.eventlog.events.roles import Role
 RECORD_BYTES: Final = 4 << 20
 """One request becomes one record, which must fit into half a segment of the log."""
 
+SMALLEST_VOLUME_BYTES: Final = 4 << 20
+
 PREFIXES: Final = ("slimfaas__", "slimdata__")
 
 
@@ -445,9 +447,9 @@ class Settings:
     )
     max_bytes: int | None = setting(
         "SlimData__MaxBytes",
-        kinds.optional(kinds.byte_size(4 << 20)),
+        kinds.optional(kinds.byte_size(SMALLEST_VOLUME_BYTES)),
         "",
-        "size limit of the data directory, if its file system does not show it; empty: the volume's size",
+        "size limit of the data directory; empty: the volume's size, or in a StatefulSet its emptyDir's sizeLimit",
     )
     retention_days: float = setting(
         "SlimData__RetentionDays", kinds.number("days"), "30", "how long the event history is kept"

@@ -23,6 +23,7 @@ class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The caller. `Name` is its token's, user's or service account's, if any; `Reason` says why it is external.
 
     `SignIn`: the node accepts tokens, of the `TokenKinds`. `TokenRefused`: the request has one that does not count.
+    `ServiceAccount` is listed only if the node may review such a token, and would do so for this caller.
     `Local` is the file `local-token`, for a caller on the node's machine that has no role without it.
     `Role` is null for an external caller. `Jobs` are the patterns that it is limited to; empty if it covers all jobs.
     Callers with a role get the cluster's `EventLevel`.
@@ -52,7 +53,8 @@ async def show_caller(api: ApiContext, context: RequestContext, arguments: Route
     kinds: list[TokenKind] = []
     if api.settings.access_tokens is not None:
         kinds.append("Named")
-    if api.settings.service_account_tokens:
+    reviews_tokens = api.settings.reviews_tokens
+    if caller.may_use_account_token and reviews_tokens is not None and await reviews_tokens():
         kinds.append("ServiceAccount")
     if caller.may_use_local_token:
         kinds.append("Local")

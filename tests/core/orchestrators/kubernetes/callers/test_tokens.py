@@ -210,3 +210,18 @@ async def test_token_is_never_stored_or_logged(tmp_path: Path, capsys: pytest.Ca
     text = capsys.readouterr()
     assert "cannot review tokens of callers" in text.out + text.err
     assert shown not in text.out + text.err
+
+
+async def test_right_to_review_is_asked_once_in_ten_seconds(tmp_path: Path, clock: trio.testing.MockClock) -> None:
+    answers = [(201, True), (503, None), (201, False)]
+
+    async def respond(exchange: Exchange) -> None:
+        status, allowed = answers.pop(0)
+        await exchange.respond(status, {"status": {"allowed": allowed}})
+
+    async with client_of(respond, tmp_path) as (server, api), trio.open_nursery() as nursery:
+        reviewer = tokens.TokenReviewer(api, "demo", nursery)
+        for expected in (True, True, False):
+            assert [await reviewer.has_right() for _ in range(3)] == [expected] * 3
+            clock.jump(tokens.CACHE_SECONDS)
+    assert len(server.requests) == 3

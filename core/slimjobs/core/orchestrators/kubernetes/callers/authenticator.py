@@ -54,6 +54,10 @@ class KubernetesAuthenticator:
         """Whether this token is for us, and of a service account of the namespace. See the port."""
         return await self._reviewer.accept(token, address)
 
+    async def reviews_tokens(self) -> bool:
+        """Whether `has_token` can accept any token. That needs a ClusterRole, which most installations lack."""
+        return await self._reviewer.has_right()
+
     def workload_at(self, address: str) -> CallerIdentity:
         """The pod that has this address. See the port."""
         pod = self._namespace_pods.holder(address, trio.current_time())

@@ -8,7 +8,9 @@ server. Once a token is accepted, they name the caller and its pod.
 
 from __future__ import annotations
 
+import math
 from base64 import urlsafe_b64decode
+from contextlib import suppress
 from hashlib import blake2b
 from typing import Final
 
@@ -17,6 +19,7 @@ import structlog
 import trio
 
 from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, ApiError, NoResponse, api_error
+from slimjobs.core.orchestrators.kubernetes.api_server.rights import is_allowed
 from slimjobs.core.rate_limit import KeyedRateLimiter, RateLimiter
 
 AUDIENCE: Final = "slimfaas"
@@ -25,6 +28,9 @@ REVIEWS_PATH: Final = "/apis/authentication.k8s.io/v1/tokenreviews"
 CACHE_SECONDS: Final = 10.0
 TIMEOUT_SECONDS: Final = 3.0
 """The timeout of a review, within the 5 s of a request. After it, the caller counts as external."""
+
+RIGHT_TIMEOUT_SECONDS: Final = 1.0
+"""How long `GET /whoami` may wait to learn whether the node has the right to review tokens."""
 
 REVIEWS_PER_SECOND, REVIEW_BURST = 20.0, 50
 """The rate limit of all reviews. It also bounds the cache to 250 entries, since each expires after 10 s."""
@@ -35,6 +41,7 @@ PER_CALLER_RATE, PER_CALLER_BURST = 2.0, 5
 MAX_CONCURRENT_REVIEWS: Final = 2
 """A small part of `api.MAX_CONCURRENT_CALLS`, since runs need the others."""
 
+_GROUP: Final = "authentication.k8s.io"
 _CREATED: Final = 201
 _TEMPORARY_STATUSES: Final = frozenset({401, 408, 429, *range(500, 600)})
 """Statuses after which a later review may succeed. 401 rejects the node's own token, which the kubelet renews."""
@@ -136,6 +143,21 @@ class TokenReviewer:
         self._cache: dict[bytes, _Review] = {}  # the oldest first
         self._in_flight = 0
         self._error = ""
+        self._has_right = False
+        self._right_expires_at = -math.inf
+        self._right_lock = trio.Lock()
+
+    # Anybody can make the node ask, so a failed request is not repeated at once either.
+    async def has_right(self) -> bool:
+        """Whether this node may review tokens, as of `CACHE_SECONDS` ago. Without an answer, the last one stays."""
+        async with self._right_lock:
+            if trio.current_time() >= self._right_expires_at:
+                self._right_expires_at = trio.current_time() + CACHE_SECONDS
+                with suppress(ApiError, NoResponse):
+                    self._has_right = await is_allowed(
+                        self._api, "create", "tokenreviews", group=_GROUP, timeout_seconds=RIGHT_TIMEOUT_SECONDS
+                    )
+        return self._has_right
 
     async def accept(self, token: str, address: str) -> bool:
         """Whether the API server accepts this token, now or some seconds ago. Concurrent calls share one review."""

@@ -75,14 +75,14 @@ def test_run_becomes_job_with_readable_output(namespace: Namespace, tmp_path: Pa
 
 
 def test_api_calls_appear_in_metrics(namespace: Namespace, tmp_path: Path) -> None:
-    with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
+    with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}, SlimFaas__GatePods="false") as running:
         running.until_status("fibonacci", running.trigger("fibonacci", "3"), "Succeeded")
         expected = {(verb, "2xx") for verb in ("create", "list", "watch", "patch")}
         running.until(lambda: expected <= calls(running).keys(), "each kind of call is counted")
         assert calls(running)["create", "2xx"] == 1
 
 
-def test_run_takes_three_writes(namespace: Namespace, tmp_path: Path) -> None:
+def test_run_takes_three_patches(namespace: Namespace, tmp_path: Path) -> None:
     brief = {
         **BATCH,
         "TtlSecondsAfterFinished": MIN_LISTED_SECONDS,
@@ -92,17 +92,19 @@ def test_run_takes_three_writes(namespace: Namespace, tmp_path: Path) -> None:
         running.until_status("fibonacci", runs[-1], "Succeeded")
         running.until(lambda: not namespace.jobs(), "all Jobs are gone")
         writes = {call: count for call, count in calls(running).items() if call[0] not in ("get", "list", "watch")}
-    assert writes == {("create", "2xx"): len(runs), ("patch", "2xx"): 2 * len(runs)}
+    assert writes.keys() == {("create", "2xx"), ("patch", "2xx")}  # `create` also counts the reviews of its rights
+    assert writes["patch", "2xx"] == 3 * len(runs)
 
 
 def test_restart_writes_nothing_for_old_runs(namespace: Namespace, tmp_path: Path) -> None:
     for _ in range(2):
         with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
             running.until_status("fibonacci", running.trigger("fibonacci", "3"), "Succeeded")
-            running.until(lambda: calls(running).get(("patch", "2xx"), 0) >= 2, "it is released, and may expire")
+            running.until(lambda: calls(running).get(("patch", "2xx"), 0) >= 3, "it is released, and may expire")
             assert namespace.may_all_expire()
             counted = calls(running)
-            assert (counted["create", "2xx"], counted["patch", "2xx"]) == (1, 2)
+            assert counted["patch", "2xx"] == 3
+            assert ("create", "4xx") not in counted
     assert len(namespace.jobs()) == 2
 
 

@@ -13,10 +13,12 @@ from tests.cluster.components import Component
 from tests.cluster.control_plane import commands, control_plane, kubeconfig
 from tests.e2e.support.namespaces import temporary_namespace
 from tests.e2e.support.proxy import DropResponse, Hold, Refuse, api_proxy
+from tests.support.builds import CURRENT, LAST_CODE, extract_release
 from tests.support.jobs import HeldJob
 from tests.support.nodes import node
 
 SECONDS = 90.0
+NO_GATES = {"SlimFaas__GatePods": "false"}
 OTHER_GATE = {"name": "example.com/other"}
 
 
@@ -50,19 +52,20 @@ class Scene:
         self.path = f"/api/v1/namespaces/{namespace}/pods"
         self.held = HeldJob(folder)
 
-    def serve(self, gates, **keys):
+    def serve(self, settings=None, build=CURRENT, **keys):
         command = self.held.command("trap 'exit 0' TERM; hold")
         job = {"Image": "none", "Command": command, "BackoffLimit": 0, "TtlSecondsAfterFinished": 600}
         return node(
             self.folder / "node",
             {"work": job | keys},
-            SlimFaas__GatePods=str(gates),
+            build=build,
             SlimFaas__Orchestrator="Kubernetes",
             SlimFaas__Namespace=self.namespace,
             SlimFaas__HttpHost="127.0.0.1",
             SlimFaas__TrustedNetworks="127.0.0.0/8",
             KUBECONFIG=str(self.folder / "proxied"),
             no_proxy="127.0.0.1",
+            **(settings or {}),
         )
 
     @property
@@ -114,7 +117,7 @@ def scene(cluster, tmp_path):
 
 
 def test_without_gates_both_pods_run_and_the_run_gets_a_warning(scene):
-    with scene.serve(gates=False) as served:
+    with scene.serve(NO_GATES) as served:
         with scene.duplicated(served) as run:
             served.until(
                 lambda: scene.starts == 2 and served.row("work", run).get("Warnings"), "both pods run", SECONDS
@@ -125,10 +128,10 @@ def test_without_gates_both_pods_run_and_the_run_gets_a_warning(scene):
         assert served.get(f"/runs/{run}")["Warnings"] == row["Warnings"]
 
 
-def test_with_gates_the_second_pod_never_starts(scene):
-    with scene.serve(gates=True, BackoffLimit=1) as served, scene.duplicated(served) as run:
+def test_by_default_the_second_pod_never_starts(scene):
+    with scene.serve(BackoffLimit=1) as served, scene.duplicated(served) as run:
         served.kill()
-        with scene.serve(gates=True, BackoffLimit=1) as restarted:
+        with scene.serve(BackoffLimit=1) as restarted:
             row = scene.finish(restarted, run)
         assert sum("schedulingGates" in pod["spec"] for pod in scene.pods()) == 1
     assert (row["Status"], row.get("Warnings"), scene.starts) == ("Succeeded", None, 1)
@@ -140,7 +143,7 @@ def test_backoff_limit_decides_if_the_running_pod_is_deleted(scene, limit, event
     def is_decided():
         return scene.starts == 2 or any(each["Type"] == event for each in served.row("work", run)["Events"])
 
-    with scene.serve(gates=True, BackoffLimit=limit) as served:
+    with scene.serve(BackoffLimit=limit) as served:
         with scene.duplicated(served) as run:
             scene.delete_as_duplicate(next(pod for pod in scene.pods() if "nodeName" in pod["spec"]))
             served.until(is_decided, "the leader decides about the second pod", SECONDS)
@@ -151,7 +154,7 @@ def test_backoff_limit_decides_if_the_running_pod_is_deleted(scene, limit, event
 @pytest.mark.release_check
 def test_pod_that_is_deleted_before_its_gate_is_lifted_costs_no_attempt(scene):
     late = scene.leader.rule(Hold(), "PATCH", scene.path)
-    with scene.serve(gates=True) as served:
+    with scene.serve() as served:
         run = served.trigger("work")
         assert late.matched.wait(SECONDS)
         scene.delete_as_duplicate(*scene.pods())
@@ -162,14 +165,29 @@ def test_pod_that_is_deleted_before_its_gate_is_lifted_costs_no_attempt(scene):
 def test_only_our_gate_is_lifted_also_after_the_setting_is_switched_off(scene):
     scene.leader.rule(Refuse(403, times=1), "PATCH", scene.path)
     late = scene.leader.rule(Hold(), "PATCH", scene.path)
-    with scene.serve(gates=True, PodTemplate={"spec": {"schedulingGates": [OTHER_GATE]}}) as served:
+    with scene.serve(PodTemplate={"spec": {"schedulingGates": [OTHER_GATE]}}) as served:
         run = served.trigger("work")
         assert late.matched.wait(SECONDS)
         served.until(lambda: "cannot lift the scheduling gate" in str(served.row("work", run)["Why"]), "it says why")
-    with scene.serve(gates=False) as served:
+    with scene.serve(NO_GATES) as served:
         served.until(lambda: scene.pods()[0]["spec"]["schedulingGates"] == [OTHER_GATE], "our gate is lifted", SECONDS)
         path = f"{scene.path}/{scene.pods()[0]['metadata']['name']}"
         assert scene.admin.request("PATCH", path, {"spec": {"schedulingGates": None}}).status == 200
         late.release()
         assert late.done.wait(SECONDS)
         assert (late.status, scene.finish(served, run)["Status"], scene.starts) == (200, "Succeeded", 1)
+
+
+def test_runs_outlast_an_upgrade_from_the_last_release_and_a_rollback(scene, tmp_path):
+    released = extract_release(tmp_path / "released", release=LAST_CODE)
+    with scene.serve(NO_GATES, released, NumberParallelJob=2) as old:
+        ungated = old.trigger("work")
+        old.until_status("work", ungated, "Running")
+    late = scene.leader.rule(Hold(), "PATCH", scene.path)
+    with scene.serve({"SlimData__HoldEventLevel": "true"}, NumberParallelJob=2) as new:
+        gated = new.trigger("work")
+        assert late.matched.wait(SECONDS)
+    with scene.serve(NO_GATES, released, NumberParallelJob=2) as old:
+        assert [scene.finish(old, run)["Status"] for run in (ungated, gated)] == ["Succeeded"] * 2
+    late.release()
+    assert scene.starts == 2

@@ -9,6 +9,7 @@ from tests.support.jobs import HeldJob
 from tests.support.nodes import node
 from tests.support.processes import until
 
+NO_GATES = {"SlimFaas__GatePods": "false"}
 IGNORE_DISRUPTIONS = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
 
 
@@ -24,19 +25,19 @@ class Scene:
         mark = self.folder / name
         return self.held.command(f"trap '{on_stop}' TERM; mkdir {mark} || exit 0; hold {name}")
 
-    def serve(self, gates=False, **jobs):
+    def serve(self, settings=None, **jobs):
         kept = {"Image": "none", "TtlSecondsAfterFinished": 600}
         definitions = {name: {**kept, "Command": self.command(name), **keys} for name, keys in jobs.items()}
         return node(
             self.folder / "node",
             definitions | {name: {**kept, "Command": ["true"]} for name in ("next", "mend")},
-            SlimFaas__GatePods=str(gates),
             SlimFaas__Orchestrator="Kubernetes",
             SlimFaas__Namespace=self.namespace,
             SlimFaas__HttpHost="127.0.0.1",
             SlimFaas__TrustedNetworks="127.0.0.0/8",
             KUBECONFIG=str(self.plane.kubeconfig("admin")),
             no_proxy="127.0.0.1",
+            **(settings or {}),
         )
 
     def running_pod(self, job):
@@ -61,7 +62,7 @@ def end_of(served, job, run):
     return served.row(job, run)
 
 
-def test_stopped_pod_fails_its_run_where_a_plain_job_is_retried(scene, admin):
+def test_without_gates_a_stopped_pod_fails_its_run_where_a_plain_job_is_retried(scene, admin):
     # Kubernetes fails a plain Job's pod only if the controller sees it terminate, so that pod waits for this.
     command = scene.command("plain", "hold stopping; exit 0")
     pod = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "none", "command": command}]}
@@ -73,7 +74,7 @@ def test_stopped_pod_fails_its_run_where_a_plain_job_is_retried(scene, admin):
         "annotated": {"PodTemplate": {"metadata": {"annotations": {"SlimFaas/FinishesOnStop": "true"}}}},
         "deleted": {"StopSidecars": True},
     }
-    with scene.serve(**jobs) as served:
+    with scene.serve(NO_GATES, **jobs) as served:
         runs = {job: served.trigger(job) for job in jobs}
         for job in ("plain", "evicted", "requeued", "finishes", "annotated"):
             scene.evict(job)
@@ -89,13 +90,13 @@ def test_stopped_pod_fails_its_run_where_a_plain_job_is_retried(scene, admin):
     scene.held.release("stopping")
 
 
-def test_with_gates_an_evicted_pod_is_replaced_once_it_has_ended(scene, admin):
+def test_by_default_an_evicted_pod_is_replaced_once_it_has_ended(scene, admin):
     def pods():
         return admin.get(scene.pods).body["items"]
 
     job = {"Command": scene.command("drained", "hold stopping; exit 0"), "BackoffLimit": 1, "OnSuccess": ["next"]}
     template = {"spec": {"terminationGracePeriodSeconds": 300}}
-    with scene.serve(gates=True, drained={**job, "PodTemplate": template}) as served:
+    with scene.serve(drained={**job, "PodTemplate": template}) as served:
         run = served.trigger("drained")
         scene.evict("drained")
         served.until(lambda: len(pods()) == 2, "the Job creates a replacement", 90)
@@ -140,12 +141,12 @@ def test_recipes_job_outlasts_the_evictions_that_fail_a_default_one(scene):
 
 
 def test_pod_that_is_evicted_while_no_node_runs_leaves_a_warning(scene, admin):
-    with scene.serve(unseen={}) as served:
+    with scene.serve(unseen={"BackoffLimit": 0}) as served:
         run = served.trigger("unseen")
         served.until_status("unseen", run, "Running")
     scene.evict("unseen")
     until(lambda: not admin.get(scene.pods).body["items"], "the pod is gone", pause=0.1)
-    with scene.serve(unseen={}) as served:
+    with scene.serve(unseen={"BackoffLimit": 0}) as served:
         row = end_of(served, "unseen", run)
         assert row["Status"] == "Succeeded"
         assert ["was not observed" in each for each in row["Warnings"]] == [True]

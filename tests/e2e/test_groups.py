@@ -1,6 +1,6 @@
 """A group on Kubernetes: its parameters reach the pods of its items, and their termination messages become results."""
 
-from tests.e2e.support.namespaces import new_namespace
+from tests.e2e.support.namespaces import new_namespace, ungated_pods
 from tests.support.nodes import node
 
 NAMESPACE = "groups"
@@ -39,7 +39,7 @@ def test_items_get_parameters_and_return_results(plane, admin, tmp_path, request
     with node(tmp_path / "data", JOBS, **settings) as running:
         client = running.client
         group = client.trigger("quotes", parameters={"CUSTOMER": "$(DAYS)"}, items=[{}, {"Parameters": {"DAYS": 7}}])
-        running.until(lambda: len(admin.get(PODS).body["items"]) == 2, "each item has a pod")
+        running.until(lambda: len(ungated_pods(admin, PODS)) == 2, "each item has a pod")
         for pod in admin.get(PODS).body["items"]:
             assert client.get(group).status == "Running"
             variables = {each["name"]: each.get("value") for each in pod["spec"]["containers"][0]["env"]}

@@ -2,7 +2,7 @@
 
 from secrets import token_hex
 
-from tests.e2e.support.namespaces import temporary_namespace
+from tests.e2e.support.namespaces import temporary_namespace, ungated_pods
 from tests.support.clocks import MovableClock
 from tests.support.nodes import node
 
@@ -45,7 +45,7 @@ def get_stuck(served, admin, namespace):
 
     def pod_of(job):
         path = f"/api/v1/namespaces/{namespace}/pods?labelSelector=slimfaas-job-element-id%3D{runs[job]}"
-        return served.until(lambda: admin.get(path).body["items"], f"{job} has a pod")[0]
+        return served.until(lambda: ungated_pods(admin, path), f"{job} has a pod")[0]
 
     runs = {job: served.trigger(job) for job in JOBS if job != "limited"}
     pods = {job: pod_of(job) for job in runs}

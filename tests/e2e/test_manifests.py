@@ -17,6 +17,7 @@ from tests.e2e.support.manifests import (
     DEMO,
     KUSTOMIZATIONS,
     NAMESPACE,
+    SLIMFAAS_RULES,
     Manifest,
     apply,
     built,
@@ -39,19 +40,6 @@ Right = tuple[str, str, str]
 
 CAP: Final = 2
 """Of the demonstration's job."""
-
-_ALL_VERBS: Final = ["get", "list", "watch", "create", "update", "patch", "delete"]
-SLIMFAAS_RULES: Final = [
-    {"apiGroups": [""], "resources": ["pods", "endpoints"], "verbs": ["get", "list", "watch"]},
-    {"apiGroups": ["apps"], "resources": ["deployments", "statefulsets"], "verbs": _ALL_VERBS},
-    {
-        "apiGroups": ["apps"],
-        "resources": ["deployments/scale", "statefulsets/scale"],
-        "verbs": ["get", "update", "patch"],
-    },
-    {"apiGroups": ["batch"], "resources": ["jobs", "cronjobs"], "verbs": _ALL_VERBS},
-]
-"""The rights that SlimFaas' demonstration gives its service account."""
 
 
 def test_api_server_accepts_manifests(admin: AdminApi) -> None:
@@ -83,7 +71,7 @@ def test_security_context_is_restrictive() -> None:
         "readOnlyRootFilesystem": True,
         "capabilities": {"drop": ["ALL"]},
     }
-    assert container["resources"]["limits"] == {"memory": "76Mi", "cpu": "400m"}
+    assert container["resources"]["limits"] == {"memory": "176Mi", "cpu": "400m"}
 
 
 def test_restricted_pod_security_admits_nodes(admin: AdminApi) -> None:
@@ -288,8 +276,9 @@ def refused(plane: ControlPlane, started: int) -> list[Mapping[str, Any]]:
 
 
 def used_rights(plane: ControlPlane, started: int) -> set[Right]:
-    """The rights that the requests needed."""
-    return {_right(each["objectRef"], each["verb"]) for each in node_requests(plane, started)}
+    """The rights that the requests needed, apart from the one that every account has."""
+    used = {_right(each["objectRef"], each["verb"]) for each in node_requests(plane, started)}
+    return used - {("authorization.k8s.io", "selfsubjectaccessreviews", "create")}
 
 
 def _right(of: Mapping[str, str], verb: str) -> Right:

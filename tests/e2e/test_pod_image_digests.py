@@ -3,7 +3,7 @@
 from tests.cluster.api import by_kubeconfig
 from tests.core.orchestrators.kubernetes.support.objects import container, ended, running
 from tests.e2e.support.any_cluster import Namespace, serving
-from tests.e2e.support.namespaces import temporary_namespace
+from tests.e2e.support.namespaces import temporary_namespace, ungated_pods
 from tests.support.nodes import slimjobs
 from tests.support.processes import until
 
@@ -14,7 +14,7 @@ JOBS = {"report": {"Image": "report", "RestartPolicy": "OnFailure", "BackoffLimi
 
 def test_each_attempt_keeps_its_own_digest(kubeconfig, tmp_path):
     def report(digest, status):
-        [pod] = until(lambda: api.get(namespace.path("", "pods")).body["items"], "the run has a pod")
+        [pod] = until(lambda: ungated_pods(api, namespace.path("", "pods")), "the run has a pod")
         status |= {"name": pod["spec"]["containers"][0]["name"], "imageID": f"docker.io/library/report@{digest}"}
         path = f"{namespace.path('', 'pods', pod['metadata']['name'])}/status"
         assert api.request("PATCH", path, {"status": {"phase": "Running", "containerStatuses": [status]}}).status == 200

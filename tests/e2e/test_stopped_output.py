@@ -52,7 +52,7 @@ class Scene:
 
 
 @contextmanager
-def scene_of(plane, directory, names, gates="false"):
+def scene_of(plane, directory, names, gates="true"):
     held = HeldJob(directory)
     definitions = {
         "plain": job_that_says_goodbye(held),

@@ -26,7 +26,7 @@ def main() -> list[Row]:
 
 
 async def _measure() -> list[Row]:
-    async with bench_cluster(2, SlimFaas__GatePods="true") as gated, bench_cluster(2) as plain:
+    async with bench_cluster(2) as gated, bench_cluster(2, SlimFaas__GatePods="false") as plain:
         clusters = gated, plain
         await _take_turns(clusters, WARM_UP)
         before = [_totals(each) for each in clusters]

@@ -83,8 +83,8 @@ async def _measure(rounds: int, window_seconds: int) -> list[Row]:
         Row("expired before they were complete, not counted", f"{sum(each.never_complete for each in ours)}", "0"),
         Row("processor time of a Job: cluster", f"{median.cluster_ms:.0f} ms beside {beside.cluster_ms:.0f}", ""),
         Row("processor time of a Job: node", f"{median.node_ms:.1f} ms", ""),
-        Row("the node's writes for a run", f"{writes / sum(each.jobs for each in ours):.3f}", "3"),
-        Row("its other requests meanwhile", f"{others}", "no polling"),
+        Row("the node's writes for a run", f"{writes / sum(each.jobs for each in ours):.3f}", "4"),
+        Row("its other requests meanwhile", f"{others}", "two reviews of its rights a minute"),
     ]
 
 
@@ -134,7 +134,7 @@ def node_requests(cluster: BenchCluster, since: int) -> tuple[int, int]:
     """The writes and the other requests of the node, according to the API server."""
     user = f"system:serviceaccount:{NAMESPACE}:{ACCOUNT}"
     verbs = Counter(
-        each["verb"]
+        "review" if each.get("objectRef", {}).get("resource") == "selfsubjectaccessreviews" else each["verb"]
         for each in cluster.plane.audit()[since:]
         if each["user"]["username"] == user and not (each["verb"] == "watch" and each["stage"] == "ResponseComplete")
     )

@@ -14,7 +14,7 @@ from tests.e2e.kubelet.support.installation import eventually
 from tests.e2e.kubelet.support.scene import new_scene
 from tests.e2e.kubelet.support.workload import chart_values
 
-GATES = {"SlimFaas__GatePods": "true"}
+NO_GATES = {"SlimFaas__GatePods": "false"}
 OUTAGE_SECONDS = 5
 # The outcomes of `Scene.finish`, for the jobs `retried`, `once` and `exits-zero`.
 UNDISTURBED = [("Succeeded", "", ["finished"])] * 3
@@ -61,7 +61,7 @@ def test_machine_of_leader_dies_and_boots_again(cluster, tmp_path):
 
 
 def test_api_server_is_killed_while_gated_pods_are_created(cluster, tmp_path):
-    with new_scene(cluster, tmp_path, GATES) as scene:
+    with new_scene(cluster, tmp_path, {}) as scene:
         with scene.workload.running():
             runs = scene.start_long_runs(scene.machine_of_leader())
             for _ in range(3):
@@ -92,8 +92,8 @@ def test_machine_of_leader_is_cut_off_and_healed(cluster, tmp_path):
 
 @pytest.mark.parametrize(
     ("remedy", "settings"),
-    [(RealCluster.delete_node, {}), (RealCluster.taint_out_of_service, GATES)],
-    ids=["delete_node", "taint_with_gates"],
+    [(RealCluster.delete_node, {}), (RealCluster.taint_out_of_service, NO_GATES)],
+    ids=["delete_node", "taint_without_gates"],
 )
 def test_remedy_frees_runs_of_machine_that_is_off(cluster, tmp_path, remedy, settings):
     with new_scene(cluster, tmp_path, settings) as scene:
@@ -112,7 +112,7 @@ def test_remedy_frees_runs_of_machine_that_is_off(cluster, tmp_path, remedy, set
 
 def test_remedy_runs_job_twice_if_machine_is_only_cut_off(cluster, tmp_path):
     """This is why the manual says to switch it off first. It also shows that the judge sees a real violation."""
-    with new_scene(cluster, tmp_path, GATES) as scene:
+    with new_scene(cluster, tmp_path, {}) as scene:
         machine = scene.machine_of_leader()
         runs = scene.start_long_runs(machine)
         cluster.cut_off(machine)

@@ -7,7 +7,7 @@ Each way to stop is tried on these programs, side by side:
     ignores              has no handler, and is killed after its grace period
     finishes             works on after SIGTERM, and finishes within its grace period
 
-With gates, slimjobs must get the work done wherever the plain Job does, and never with two pods at a time. Forced
+By default, slimjobs must get the work done wherever the plain Job does, and never with two pods at a time. Forced
 deletions and the jobs that keep `podReplacementPolicy: Failed` are exempt.
 
 Where Kubernetes decides by a race whether to retry, two Jobs cannot be compared. That holds for a program that exits at
@@ -26,8 +26,7 @@ from tests.e2e.kubelet.support.ledger import over_limit
 from tests.e2e.kubelet.support.trials import LATE_SECONDS, TAINT, Trials
 
 WAYS_AT_ONCE = 7  # about 40 pods, which two processors can serve
-GATES = {"SlimFaas__GatePods": "true"}
-INSTALLATIONS = {"gated": GATES, "absent": GATES, "ungated": {"SlimFaas__GatePods": "false"}}
+INSTALLATIONS = {"gated": {}, "absent": {}, "ungated": {"SlimFaas__GatePods": "false"}}
 IGNORE_DISRUPTIONS = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
 
 

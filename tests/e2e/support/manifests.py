@@ -22,6 +22,19 @@ NAMESPACE: Final = "slimfaas-demo"
 """The namespace of the demonstration."""
 PRINTED: Final = Path(__file__).parents[1] / "specification.yaml"
 
+_ALL_VERBS: Final = ["get", "list", "watch", "create", "update", "patch", "delete"]
+SLIMFAAS_RULES: Final = [
+    {"apiGroups": [""], "resources": ["pods", "endpoints"], "verbs": ["get", "list", "watch"]},
+    {"apiGroups": ["apps"], "resources": ["deployments", "statefulsets"], "verbs": _ALL_VERBS},
+    {
+        "apiGroups": ["apps"],
+        "resources": ["deployments/scale", "statefulsets/scale"],
+        "verbs": ["get", "update", "patch"],
+    },
+    {"apiGroups": ["batch"], "resources": ["jobs", "cronjobs"], "verbs": _ALL_VERBS},
+]
+"""The rights that SlimFaas' demonstration gives its service account."""
+
 
 class ManifestKind(NamedTuple):
     """The name of a kind in the API's paths. `is_global`: its objects are in no namespace."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from typing import Any
 
 from tests.cluster.api import AdminApi
 from tests.support.processes import until
@@ -40,3 +41,8 @@ def remove_namespace(api: AdminApi, name: str) -> None:
     path = f"/api/v1/namespaces/{name}"
     api.request("DELETE", path)
     until(lambda: api.get(path).status == 404, f"{name} is gone", pause=0.2)
+
+
+def ungated_pods(api: AdminApi, path: str) -> list[Any]:
+    """The pods at this path that have no scheduling gate. A test that plays the kubelet must wait for these."""
+    return [pod for pod in api.get(path).body["items"] if "schedulingGates" not in pod["spec"]]

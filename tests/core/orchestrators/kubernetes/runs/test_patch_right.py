@@ -7,8 +7,9 @@ import trio
 
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.kubernetes.api_server.api import ApiResponse, NoResponse
+from slimjobs.core.orchestrators.kubernetes.api_server.rights import ACCESS_REVIEWS_PATH
 from slimjobs.core.orchestrators.kubernetes.runs.jobs import open_jobs
-from slimjobs.core.orchestrators.kubernetes.runs.patch_right import REVIEW_INTERVAL_SECONDS, REVIEWS_PATH
+from slimjobs.core.orchestrators.kubernetes.runs.patch_right import REVIEW_INTERVAL_SECONDS
 from slimjobs.eventlog.events.definitions import Definition
 from tests.core.orchestrators.kubernetes.support.objects import CLUSTER, NAME, RUN, UID, job_json
 
@@ -35,7 +36,7 @@ class Scene:
         await trio.sleep(0.01)
         if method == "PATCH":
             return FORBIDDEN
-        if path != REVIEWS_PATH:
+        if path != ACCESS_REVIEWS_PATH:
             self.created.append(body["spec"])
             return ApiResponse(201, json.dumps(job_json()).encode())
         self.reviews.append(body["spec"]["resourceAttributes"])

@@ -16,13 +16,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-import msgspec
 import trio
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
-from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, NoResponse, api_error
+from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, ApiError, NoResponse
+from slimjobs.core.orchestrators.kubernetes.api_server.rights import is_allowed
 
-REVIEWS_PATH: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 REVIEW_TIMEOUT_SECONDS: Final = 5.0
 REVIEW_INTERVAL_SECONDS: Final = 30.0
 RETRY_PAUSES_SECONDS: Final = (0.0, 0.5, 1.0, 2.0)
@@ -31,14 +30,6 @@ RETRY_PAUSES_SECONDS: Final = (0.0, 0.5, 1.0, 2.0)
 _CONSEQUENCE: Final = "so new runs get no scheduling gate, and Kubernetes can start two pods for one run"
 
 ReportFaults = Callable[[tuple[AttentionEntry, ...]], None]
-
-
-class _ReviewStatus(msgspec.Struct, frozen=True):
-    allowed: bool
-
-
-class _Review(msgspec.Struct, frozen=True):
-    status: _ReviewStatus
 
 
 class PatchRight:
@@ -73,18 +64,11 @@ class PatchRight:
 
     async def review(self) -> str:
         """Ask once. Returns why there is no answer, and the last answer then stays in force. Otherwise it is empty."""
-        about = {"namespace": self._namespace, "verb": "patch", "group": "", "resource": "pods"}
-        body = {
-            "apiVersion": "authorization.k8s.io/v1",
-            "kind": "SelfSubjectAccessReview",
-            "spec": {"resourceAttributes": about},
-        }
         try:
-            response = await self._api.call("POST", REVIEWS_PATH, body, timeout_seconds=REVIEW_TIMEOUT_SECONDS)
-            if response.status not in (200, 201):
-                return str(api_error(response))
-            self._is_granted = msgspec.json.decode(response.body, type=_Review).status.allowed
-        except (NoResponse, msgspec.DecodeError, UnicodeDecodeError) as error:
+            self._is_granted = await is_allowed(
+                self._api, "patch", "pods", namespace=self._namespace, timeout_seconds=REVIEW_TIMEOUT_SECONDS
+            )
+        except (NoResponse, ApiError) as error:
             return str(error)
         self._set_faults(() if self._is_granted else (_MISSING,))
         return ""

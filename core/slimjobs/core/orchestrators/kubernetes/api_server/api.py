@@ -28,8 +28,7 @@ __all__ = ["MERGE_PATCH", "Api", "ApiError", "ApiResponse", "NoResponse", "Respo
 
 MERGE_PATCH: Final = "application/merge-patch+json"
 MAX_CONCURRENT_CALLS: Final = 8
-# A run takes three calls. With this limit, a control plane on two processors completes 45 runs a second; with 50 calls
-# a second it completed 19.
+# A run takes four calls, so this allows 50 runs a second. A control plane on two processors completes fewer.
 CALLS_PER_SECOND, CALL_BURST = 200.0, 400
 INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.1, 5.0
 

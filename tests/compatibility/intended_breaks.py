@@ -16,7 +16,7 @@ INTENDED_BREAKS: dict[str, dict[str, str]] = {
         ),
     },
     "output": {
-        "history: history --csv --all-columns": "add the column `ScheduledDate` at its end",
+        "history: history --csv --all-columns": "add the columns `ScheduledDate` and `Error` at its end",
         **dict.fromkeys(
             (
                 f"{section}: status --json"

@@ -9,10 +9,14 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
+from slimjobs.core.terminal_text import plain_text
 from slimjobs.core.timeouts import timeout_text
 
 Row = Mapping[str, Any]
 """A run as `GET /runs` gives it."""
+
+ERROR_TAIL_LINES: Final = 10
+"""The lines of output to read for `error_detail`. An output may end with blank ones."""
 
 _RUN_WORDS: Final = {
     "BackoffLimitExceeded": "no attempts left",
@@ -118,6 +122,12 @@ def cause_detail(run: Row) -> str:
     if reason == "BackoffLimitExceeded" and (last_attempt := _LAST_ATTEMPT.search(failure)):
         return last_attempt["detail"] or ""
     return _TRY.sub("", failure.removeprefix(reason).removeprefix(": "), count=1)
+
+
+def error_detail(run: Row) -> str:
+    """What a run of `GET /runs?tail` has beside its cause: its last line of output, or `cause_detail`."""
+    output = plain_text(run.get("Output") or "") if output_has_error(run) else ""
+    return output.rstrip().rpartition("\n")[2].strip().expandtabs() or cause_detail(run)
 
 
 def reason_words(reason: str) -> str:

@@ -41,7 +41,7 @@ class Progress(msgspec.Struct, frozen=True, rename="pascal", gc=False):
 @added(2, "priority", "not_before_timestamp", "estimated_start_timestamp", "retry_of", optional=True)
 @added(3, "group", "progress", optional=True)
 @added(3, "requeues", "requeued_as", "replaced_by", "concurrency_key", "exit_code", optional=True)
-@added(11, "scheduled_date", optional=True)
+@added(11, "scheduled_date", "stopping", optional=True)
 class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     """One run in a list. `Name` is that of its Kubernetes Job; `PositionInQueue` starts at 1, -1 once admitted.
 
@@ -53,6 +53,7 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     Only a group has `Progress`, and only its items have `Group`. Only administrators get `ConcurrencyKey`.
     `ExitCode` is that of the last attempt, and absent unless that has exited.
     `ScheduledDate` is the day that a scheduled run is for, in its schedule's zone.
+    `Stopping` is absent unless the run was told to stop, as by a cancellation, and has not ended yet.
     """
 
     id: str
@@ -77,6 +78,7 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
     exit_code: int | msgspec.UnsetType = msgspec.UNSET
     scheduled_date: str | msgspec.UnsetType = msgspec.UNSET
+    stopping: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):

@@ -113,12 +113,12 @@ CHANGED_IF_ACTIVE = {
     "Run": dict.fromkeys(
         ("status", "reason", "detail", "ended_at", "events", "chosen_pod", "awaits_start_since"), _FAILS
     ),
-    "RunJson": dict.fromkeys(("status", "reason", "finish_timestamp", "events", "follow_ups"), _FAILS),
+    "RunJson": dict.fromkeys(("status", "reason", "finish_timestamp", "events", "follow_ups", "stopping"), _FAILS),
     "StoredRun": dict.fromkeys(("status", "reason", "ended_at", "events", "holds_slot"), _FAILS),
     "RetrySource": dict.fromkeys(("status", "reason"), _FAILS),
     "HistoryRunDetailJson": dict.fromkeys(
         (
-            *("status", "reason", "finish_timestamp", "events", "log_events", "follow_ups"),
+            *("status", "reason", "finish_timestamp", "events", "log_events", "follow_ups", "stopping"),
             *("succeeded_retry", "made_up_by", "dismissal", "dismissed_while_open", "settled_by"),
         ),
         _FAILS,

@@ -8,12 +8,14 @@ import msgspec
 import pytest
 import trio
 
+from slimjobs.core.decide import error_list
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition, EndRuns, Trigger
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, DiskFull, OutcomeUnknown
 from slimjobs.core.decide.runs import stopping
 from slimjobs.core.node import selection
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.service import Reply
+from slimjobs.deploy.cli.printing.run_text import status_text
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id, split_ids
@@ -122,9 +124,13 @@ async def test_cancelled_run_holds_slot_and_never_succeeds(client, orchestrator)
     run, following = await started(client), await trigger(client)
     assert [(await client.post(f"/runs/{run}/cancel")).status for _ in range(2)] == [200, 200]
     assert [why["Kind"] for why in (await client.get(f"/job/slow/{run}")).json["Why"]] == ["Stopping"]
-    assert (await client.get(f"/job/slow/{following}")).json["Status"] == "Queued"
+    for path in ("/job/slow", "/runs"):
+        rows = (await client.get(path)).json
+        assert {each["Id"]: status_text(each) for each in rows} == {run: "Stopping", following: "Queued"}
     orchestrator.end(parse_run_id(run), 0)
     assert (await in_status(client, run, "Failed"))["Reason"] == "Cancelled"
+    for path in (f"/job/slow/{run}", f"/runs/{run}"):
+        assert "Stopping" not in (await client.get(path)).json
     await in_status(client, following, "Running")
 
 
@@ -355,7 +361,18 @@ async def test_bulk_retry_is_all_or_none(node, client):
     await configure(node, SLOW)
     response = await client.post(OF_CANCELLED)
     assert [each["pointer"] for each in response.json["errors"]] == [f"/{outdated}/Image"]
+    assert response.json["detail"].startswith("No run was retried, because 1 of 2 runs was refused. The first: ")
     assert (await client.get("/runs?status=Queued")).json == []
+
+
+async def test_refused_bulk_retry_gives_a_lower_bound_if_its_errors_are_cut(node, client, monkeypatch):
+    monkeypatch.setattr(error_list, "MAX_ERROR_BYTES", 1)
+    await configure(node, msgspec.structs.replace(SLOW, images_whitelist=("b:*",)))
+    await started(client)
+    for _ in range(3):
+        await cancelled(client, body={"Image": "b:2"})
+    await configure(node, SLOW)
+    assert "because at least 1 of 3 runs was refused" in (await client.post(OF_CANCELLED)).json["detail"]
 
 
 async def test_bulk_retry_bounds_bytes(node):

@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import AttemptStarted, RunBound, RunFailed, RunId, RunSucceeded
+from slimjobs.eventlog.events.runs import AttemptStarted, RunBound, RunFailed, RunId, RunStopping, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleId, SkipReason
 from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryStart, HistoryStatus
 
@@ -177,6 +177,10 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     def failure(self) -> RunFailed | None:
         """The event with which it failed."""
         return next((each.event for each in self.events if isinstance(each.event, RunFailed)), None)
+
+    @property
+    def was_told_to_stop(self) -> bool:
+        return any(type(each.event) is RunStopping for each in self.events)
 
     @property
     def settles_only_own_time(self) -> bool:

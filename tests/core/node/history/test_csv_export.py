@@ -10,8 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from slimjobs.core.node.history.csv_export import change_csv, csv_rows, run_csv
-from slimjobs.core.node.history.rendering import FieldChangeJson, last_lines
+from slimjobs.core.node.history.rendering import FieldChangeJson, ListedRunJson, last_lines
 from slimjobs.http.routes.examples import CHANGE, PAST_RUN
+from slimjobs.projections.history.views import HistoryStatus
 
 
 def parse(data):
@@ -25,6 +26,22 @@ def test_run_row():
     assert (row["ExitCode"], row["CallerUser"], row["RequestId"]) == ("-9", "alice", run.caller.request_id)
     assert (row["InQueueTimestamp"], row["StartTimestamp"]) == ("2025-10-09T08:53:20.000Z", "")
     assert len(parse(run_csv([], header=True) + run_csv([run, run], header=False))) == 2
+
+
+@pytest.mark.parametrize(
+    ("failure", "output", "error"),
+    [
+        ("the only attempt failed: Error with exit code 3", "one\n\x1b[31m=two\x1b[0m\n\n", "exit 3: =two"),
+        ("the only attempt failed: Error with exit code 3", msgspec.UNSET, "exit 3"),
+        ("the only attempt failed: OOMKilled with exit code 137", "row 7 of 9\n", "out of memory"),
+    ],
+)
+def test_error_is_the_last_of_all_columns(failure, output, error):
+    fields = {"status": HistoryStatus.FAILED, "reason": "BackoffLimitExceeded", "exit_code": 3}
+    failed = ListedRunJson(**msgspec.structs.asdict(PAST_RUN) | fields, failure=failure, output=output)
+    succeeded = msgspec.structs.replace(PAST_RUN, status=HistoryStatus.SUCCEEDED)
+    rows = parse(run_csv([failed, succeeded], header=True, all_columns=True))
+    assert [list(row.items())[-1] for row in rows] == [("Error", error), ("Error", "")]
 
 
 def test_change_has_a_row_per_field():

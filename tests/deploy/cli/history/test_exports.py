@@ -93,7 +93,7 @@ async def test_only_administrators_export_parameters_and_keys(clients):
     assert tuple(await item_of(clients.admin, "")) == RUN_COLUMNS
     full, limited = [await item_of(each, "&allColumns") for each in (clients.admin, clients.operate)]
     assert (json.loads(full["Parameters"]), full["ConcurrencyKey"]) == (item["Parameters"], "'=acme")
-    assert list(limited.values())[len(RUN_COLUMNS) :] == ["", group, "", "", "", ""]
+    assert list(limited.values())[len(RUN_COLUMNS) :] == ["", group, "", "", "", "", ""]
 
 
 async def test_state_and_history_have_the_usage_of_each_attempt(clients, orchestrator, capsys):

@@ -134,11 +134,19 @@ class ArchiveQueries:
     def runs(
         self, where: views.RunFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[HistoryRunJson]]:
-        """A page has runs of one batch of parts. It may be empty although more follow."""
+        return self.extended_runs(views.RunExtras(), where, limit, before)
+
+    def extended_runs(
+        self, extras: views.RunExtras, where: views.RunFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[HistoryRunJson]]:
+        """A page has runs of one batch of parts. It may be empty although more follow.
+
+        Of the extras, it has only the causes of failures: the archive has digests of outputs and results.
+        """
         if self._batch is None or self._continuation != (where, before):
             self._batch = self._open_batch(where, before)
         history, runs, first_seq, _, _ = self._batch
-        page = history.runs(where, limit, before)
+        page = history.extended_runs(views.RunExtras(tail=None if extras.tail is None else 0), where, limit, before)
         has_more = page.next is not None and page.next > first_seq
         self._continuation = (where, page.next) if has_more else None
         # The store also has relatives of the batch's runs. They are left out here, and listed with their own batch.

@@ -76,7 +76,8 @@ class StallFinder:
         limits = self._settings.limits
         if state.queued and len(state.queued) >= limits.of(may_use_reserve=False).queued_jobs:
             yield Problem(
-                f"{len(state.queued)} {plural(len(state.queued), 'run is', 'runs are')} queued: external triggers and schedules from the API are refused, and "
+                f"{len(state.queued)} {plural(len(state.queued), 'run is', 'runs are')} queued: "
+                "external triggers and schedules from the API are refused, and "
                 f"all triggers at {limits.queued_jobs} (SlimFaas__MaxQueuedJobs)",
                 ProblemKind.QUEUES_FULL,
                 name="runs",

@@ -87,6 +87,11 @@ class HistoryLookups(Protocol):
     ) -> views.HistoryResult[list[HistoryRunJson]]:
         """A page of runs."""
 
+    def extended_runs(
+        self, extras: views.RunExtras, where: views.RunFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[HistoryRunJson]]:
+        """A page of `runs`, with the fields that `extras` asks for. No wait is explained."""
+
     def run(self, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
         """One run, with its events, attempts and waits."""
 
@@ -104,11 +109,6 @@ class HistoryLookups(Protocol):
 
 class HistoryQueries(HistoryLookups, Protocol):
     """All queries of a node's history. An archive answers only the lookups."""
-
-    def extended_runs(
-        self, extras: views.RunExtras, where: views.RunFilter, limit: int, before: int | None = None
-    ) -> views.HistoryResult[list[HistoryRunJson]]:
-        """A page of `runs`, with the fields that `extras` asks for. No wait is explained."""
 
     def skips(
         self, where: views.SkipFilter, limit: int, before: int | None = None

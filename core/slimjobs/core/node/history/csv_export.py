@@ -12,8 +12,10 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.failure_words import ERROR_TAIL_LINES, cause_text, error_detail
 from slimjobs.core.node.history.rendering import CallerJson, ChangeJson, FieldChangeJson, HistoryRunJson, SkipJson
 from slimjobs.eventlog.utc import utc_millis
+from slimjobs.projections.history.views import HistoryStatus, RunExtras
 
 _CALLER_COLUMNS: Final = (
     "CallerKind",
@@ -31,8 +33,11 @@ RUN_COLUMNS: Final = (
 )
 ALL_RUN_COLUMNS: Final = (
     *RUN_COLUMNS,
-    *("ScheduledTimestamp", "Group", "ImageDigest", "Parameters", "ConcurrencyKey", "ScheduledDate"),
+    *("ScheduledTimestamp", "Group", "ImageDigest", "Parameters", "ConcurrencyKey", "ScheduledDate", "Error"),
 )
+FOR_ALL_COLUMNS: Final = RunExtras(tail=ERROR_TAIL_LINES)
+"""What to read the runs with, so that `Error` has a line of their output."""
+
 CHANGE_COLUMNS: Final = (
     "Index",
     "At",
@@ -59,13 +64,11 @@ Cell = str | bytes | int | None
 def run_csv(runs: Iterable[HistoryRunJson], header: bool, *, all_columns: bool = False) -> bytes:
     """A row per run. `Args` is a JSON array, and `Parameters` a JSON object."""
     columns = ALL_RUN_COLUMNS if all_columns else RUN_COLUMNS
-    rows = (_run_cells(run)[: len(columns)] for run in runs)
+    rows = ((*_run_cells(run), *_further_cells(run)) if all_columns else _run_cells(run) for run in runs)
     return csv_rows(chain([columns], rows) if header else rows)
 
 
 def _run_cells(run: HistoryRunJson) -> Sequence[Cell]:
-    # A value that is hidden from the caller is None.
-    parameters = {name: value for name, value in (run.parameters or {}).items() if value is not None}
     return (
         *(run.id, run.name, run.job, run.status, run.reason, run.exit_code, run.attempts),
         *(
@@ -74,10 +77,24 @@ def _run_cells(run: HistoryRunJson) -> Sequence[Cell]:
         ),
         *(run.image, _value(run.args), run.schedule, *_caller(run.caller), _value(run.partial), run.retry_of),
         _value(run.retried),
+    )
+
+
+def _further_cells(run: HistoryRunJson) -> Sequence[Cell]:
+    # A value that is hidden from the caller is None.
+    parameters = {name: value for name, value in (run.parameters or {}).items() if value is not None}
+    return (
         None if run.scheduled_timestamp is msgspec.UNSET else utc_millis(run.scheduled_timestamp),
         *(_value(each or None) for each in (run.group, run.image_digest, parameters, run.concurrency_key)),
         run.scheduled_date or None,
+        _error(run) if run.status is HistoryStatus.FAILED else None,
     )
+
+
+def _error(run: HistoryRunJson) -> str:
+    """Such as "exit 3: the table is locked"."""
+    row = msgspec.to_builtins(run)
+    return ": ".join(filter(None, (cause_text(row), error_detail(row))))
 
 
 def change_csv(changes: Iterable[ChangeJson], header: bool) -> bytes:

@@ -31,7 +31,7 @@ from slimjobs.eventlog.storage.log_reader import LogReader, read_log
 from slimjobs.eventlog.storage.pages import PageReader
 from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from slimjobs.projections.history.rows import POSITION_BITS, StoredRun
-from slimjobs.projections.history.views import ChangeFilter, HistoryResult, RunFilter
+from slimjobs.projections.history.views import ChangeFilter, HistoryResult, RunExtras, RunFilter
 
 WAIT_SECONDS: Final = 3.0
 STALL_SECONDS: Final = 0.6
@@ -116,10 +116,12 @@ class _RebuildingReader(HistoryReader):
         result = super().row(run)
         return super().row(run) if result.value is None and self._restore_trimmed() else result
 
-    def runs(self, where: RunFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryRunJson]]:
-        result = super().runs(where, limit, before)
+    def extended_runs(
+        self, extras: RunExtras, where: RunFilter, limit: int, before: int | None = None
+    ) -> HistoryResult[list[HistoryRunJson]]:
+        result = super().extended_runs(extras, where, limit, before)
         is_short = self._may_lack_rows(result.next, max(where.from_ms or 0, where.active_at or 0))
-        return super().runs(where, limit, before) if is_short and self._restore_trimmed() else result
+        return super().extended_runs(extras, where, limit, before) if is_short and self._restore_trimmed() else result
 
     def changes(self, where: ChangeFilter, limit: int, before: int | None = None) -> HistoryResult[list[ChangeJson]]:
         result = super().changes(where, limit, before)

@@ -145,6 +145,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     image_digest: str | msgspec.UnsetType = msgspec.UNSET
     cpu_seconds: float | msgspec.UnsetType = msgspec.UNSET
     peak_memory_bytes: int | msgspec.UnsetType = msgspec.UNSET
+    stopping: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class ListedRunJson(HistoryRunJson, frozen=True):
@@ -153,7 +154,7 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
     `ScheduledTimestamp` is the instant that it is for, if any, and `ScheduledDate` the day of that instant in the
     schedule's zone, as it was recorded. A group has `Progress`, and its items have `Group`.
-    `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
+    `Requeues`, `RequeuedAs`, `ReplacedBy` and `Stopping` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
     `ImageDigest` is that of the last attempt that has one. `CpuSeconds` is the sum over its attempts, and
     `PeakMemoryBytes` their maximum. With `results`, it has `Retries`, any `Result`, and what followed a failure, as in
     `HistoryRunDetail`.
@@ -415,6 +416,7 @@ def run_json(
         concurrency_key=overrides.concurrency_key if viewer.is_admin and overrides.concurrency_key else msgspec.UNSET,
         scheduled_timestamp=row.instant if row.instant >= 0 else msgspec.UNSET,
         scheduled_date=row.scheduled_date or msgspec.UNSET,
+        stopping=(row.ended_at < 0 and row.was_told_to_stop) or msgspec.UNSET,
     )
 
 

@@ -81,7 +81,7 @@ _listing_options: Final = combine_options(
 @click.option(
     "--all-columns",
     is_flag=True,
-    help="With --csv, add the scheduled time and day, group, image digest, parameters and key.",
+    help="With --csv, add the scheduled time and day, group, image digest, parameters, key and error.",
 )
 def history(
     *,

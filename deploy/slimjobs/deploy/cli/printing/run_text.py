@@ -13,7 +13,9 @@ from slimjobs.deploy.streams import print_stderr, printable
 
 
 def status_text(run: Row) -> str:
-    """The status for people. To the service, a cancelled run has failed."""
+    """The status for people. To the service, a cancelled run goes on until it has stopped, and has then failed."""
+    if run.get("Stopping"):
+        return "Stopping"
     return "Cancelled" if (run["Status"], run.get("Reason")) == ("Failed", "Cancelled") else str(run["Status"])
 
 
@@ -26,7 +28,7 @@ def start_ms(run: Row) -> int:
 def reason_text(run: Row) -> str:
     """The cell of a table, as far as it adds to `status_text`: the API's name, and the cause of a failure in words."""
     reason: str = run["Reason"]
-    if status_text(run) == "Cancelled":
+    if status_text(run) in ("Stopping", "Cancelled"):
         return ""
     cause = cause_text(run) if run["Status"] == "Failed" else reason
     return reason if cause == reason else f"{reason} ({cause})"
@@ -66,7 +68,8 @@ def report_warnings(run: JobRun) -> None:
 
 def report_status(name: str, run: JobRun) -> None:
     """Say on stderr where a run stands; while it waits, with the reason."""
-    text = f"queued, number {run.position}" if run.position else run.status.lower()
+    status = status_text(run.raw).lower()
+    text = f"queued, number {run.position}" if status == "queued" and run.position else status
     why = f": {with_local_times(run.why[0].detail)}" if run.why else ""
     if (estimate := local_time(run.raw.get("EstimatedStartTimestamp", -1))) and estimate not in why:
         text += f", expected to start at {estimate}"

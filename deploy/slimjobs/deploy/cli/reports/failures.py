@@ -11,8 +11,8 @@ from itertools import islice
 from typing import Final
 
 from slimjobs.client import ClientError, JobRun
-from slimjobs.core.failure_words import cause_detail, cause_text, depends_on_attempt, output_has_error
-from slimjobs.core.terminal_text import plain_text, visible_line
+from slimjobs.core.failure_words import ERROR_TAIL_LINES, cause_text, depends_on_attempt, error_detail
+from slimjobs.core.terminal_text import visible_line
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing.run_text import (
     actor_text,
@@ -58,15 +58,13 @@ def last_lines(source: HistorySource, run: Row) -> list[str]:
 def error_lines(source: HistorySource, run_ids: Sequence[str]) -> Iterator[tuple[str, str]]:
     """The id of each failed run that the source lists, and one line with the cause and the end of its kept output."""
     for first in range(0, len(run_ids), BATCH_RUNS):
-        for run in source.runs_with_failures(run_ids[first : first + BATCH_RUNS], LAST_LINES):
+        for run in source.runs_with_failures(run_ids[first : first + BATCH_RUNS], ERROR_TAIL_LINES):
             yield run["Id"], error_line(run)
 
 
 def error_line(run: Row) -> str:
     """The cause of a run of `GET /runs?tail`, followed by its last line of output or by the service's detail."""
-    output = plain_text(run.get("Output") or "") if output_has_error(run) else ""
-    last_line = output.rstrip().rpartition("\n")[2].strip().expandtabs()
-    return ": ".join(filter(None, (cause_text(run), truncate(last_line or cause_detail(run)))))
+    return ": ".join(filter(None, (cause_text(run), truncate(error_detail(run)))))
 
 
 def with_causes(source: HistorySource, runs: Iterable[Row]) -> Iterator[Row]:

@@ -16,7 +16,7 @@ from slimjobs.core.decide.errors import Forbidden, UnknownRun
 from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history import filters, rendering
 from slimjobs.core.node.history.api import HistoryQueries
-from slimjobs.core.node.history.csv_export import change_csv, run_csv, skip_csv
+from slimjobs.core.node.history.csv_export import FOR_ALL_COLUMNS, change_csv, run_csv, skip_csv
 from slimjobs.eventlog.events.aliases import ALIAS_PATTERN, ALIAS_RULE, is_alias, parse_schedule
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
@@ -29,7 +29,13 @@ from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.common.parameter_filter import PARAM
 from slimjobs.http.routes.common.run_links import with_logs_url
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, ResponseSpec, RouteGroup
-from slimjobs.http.routes.runs.history_lists import CSV_TYPE, LIST_PARAMETERS, HistoryList, start_headers
+from slimjobs.http.routes.runs.history_lists import (
+    CSV_TYPE,
+    LIST_PARAMETERS,
+    HistoryList,
+    requested_format,
+    start_headers,
+)
 from slimjobs.projections.history import views
 
 MAX_TEXT_CHARACTERS: Final = 1000
@@ -156,10 +162,14 @@ IDS: Final[parameters.Parameter[tuple[RunId, ...]]] = parameters.Parameter(
     default=(),
     expected=f"1 to {MAX_IDS} ids with commas, each 16 characters of a-z and 2-7",
 )
-ALL_COLUMNS: Final = parameters.switch(
-    "allColumns",
-    "Adds `ScheduledTimestamp`, `Group`, `ImageDigest`, `Parameters`, `ConcurrencyKey` and `ScheduledDate` to CSV. "
-    "`Parameters` and `ConcurrencyKey` are filled only for administrators.",
+ALL_COLUMNS: Final = msgspec.structs.replace(
+    parameters.switch(
+        "allColumns",
+        "Adds `ScheduledTimestamp`, `Group`, `ImageDigest`, `Parameters`, `ConcurrencyKey`, `ScheduledDate` and "
+        "`Error` to CSV. `Error` is the cause of a failure, with its last line of kept output. Each has only what the "
+        "caller may see.",
+    ),
+    logged_as=LoggedRead.OUTPUT,
 )
 RESULTS: Final = parameters.switch(
     "results",
@@ -245,14 +255,14 @@ async def search_runs(
         return refusal
     where = msgspec.structs.replace(run_filter(arguments), unresolved=arguments[UNRESOLVED])
     extras = views.RunExtras(arguments[RESULTS], arguments[TAIL])
+    if arguments[ALL_COLUMNS] and requested_format(arguments) == "csv":
+        extras = FOR_ALL_COLUMNS
 
     def page(
         history: HistoryQueries, limit: int, before: int | None
     ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
         if where.parameters:
             history.check_parameters(where)
-        if extras == views.RunExtras():
-            return history.runs(where, limit, before)
         return history.extended_runs(extras, where, limit, before)
 
     return await HistoryList(

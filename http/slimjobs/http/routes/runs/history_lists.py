@@ -66,6 +66,11 @@ def start_headers(start: HistoryStart) -> tuple[Header, ...]:
     return tuple((name.lower().encode(), value) for name, value in values.items())
 
 
+def requested_format(arguments: RouteArguments) -> str:
+    """One of the values of `FORMAT`."""
+    return arguments[FORMAT] or _FORMATS[preferred(arguments.request.headers.get(b"accept"), list(_FORMATS))]
+
+
 class _EncodedPage(NamedTuple):
     """A page of an export."""
 
@@ -93,7 +98,7 @@ class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
         if not re.fullmatch(r"[0-9]{0,18}", cursor):
             raise bad_request("'continue' must be taken unchanged from the Link header of the previous page.")
         before = int(cursor) if cursor else None
-        form = arguments[FORMAT] or _FORMATS[preferred(arguments.request.headers.get(b"accept"), list(_FORMATS))]
+        form = requested_format(arguments)
         headers: tuple[Header, ...] = ((b"vary", b"Accept"),)
         if form == "json":
             if limit is not None and limit > MAX_ROWS:

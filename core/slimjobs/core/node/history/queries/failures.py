@@ -17,7 +17,7 @@ from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.core.redaction import redacted
 from slimjobs.core.terminal_text import end_of_output
 from slimjobs.eventlog.events.roles import Rights
-from slimjobs.eventlog.events.runs import RunStopping, run_id_text
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.history.rows import RESULT_ATTEMPT, StoredRun
 from slimjobs.projections.history.views import HistoryOutput, HistoryStatus
 from slimjobs.projections.runs.listing import event_detail
@@ -44,7 +44,7 @@ def failure_fields(tables: Tables, row: StoredRun, lines: int, viewer: Rights) -
         fields["output"] = tail.decode(errors="replace")
         may_lack_start = tail == end and (kept.truncated or end != kept.output)
         # The output of a stopped run is kept before the stop, so what it prints while it cleans up may be missing.
-        may_lack_end = any(isinstance(each.event, RunStopping) for each in row.events)
+        may_lack_end = row.was_told_to_stop
         fields["output_truncated"] = may_lack_start or may_lack_end
     return fields
 

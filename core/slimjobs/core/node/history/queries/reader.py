@@ -149,13 +149,11 @@ class HistoryReader:
         if error := parameter_error(self.tables, self._scope.viewer, where):
             raise api.HistoryRefused(Invalid((FieldError("", error),)))
 
-    @_query
     def runs(
         self, where: views.RunFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
         """See `HistoryQueries`."""
-        _, page = self._page_of_runs(where, limit, before, "0")
-        return page
+        return self.extended_runs(views.RunExtras(), where, limit, before)
 
     @_query
     def extended_runs(
@@ -163,6 +161,8 @@ class HistoryReader:
     ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
         """See `HistoryQueries`."""
         rows, page = self._page_of_runs(where, limit, before, RESULT_SIZE if extras.results else "0")
+        if extras == views.RunExtras():
+            return page
         failures: Sequence[dict[str, Any]] = [{}] * len(rows)
         if extras.tail is not None:
             fields = (failure_fields(self.tables, row, extras.tail, self._scope.viewer) for row in rows)
@@ -172,7 +172,8 @@ class HistoryReader:
         for row, summary, failure in zip(rows, page.value, failures, strict=False):
             result = result_and_retries(self.tables, self._scope, row, summary) if extras.results else {}
             result |= followed.get(row.seq, {})
-            listed.append(rendering.ListedRunJson(**msgspec.structs.asdict(summary), **result, **failure))
+            added = result | failure
+            listed.append(rendering.ListedRunJson(**msgspec.structs.asdict(summary), **added) if added else summary)
         return self._result(listed, page.next if len(listed) == len(rows) else rows[len(listed) - 1].seq)
 
     def _after_failures(self, rows: Sequence[history_rows.StoredRun]) -> Mapping[int, Mapping[str, Any]]:

@@ -29,7 +29,7 @@ ACTIONLINT := 1.7.12
 # Unless it is escaped, a space in the clone's path splits each of these targets, and every `make` warns about that.
 ABSOLUTE_VENV := $(subst $() ,\ ,$(abspath $(VENV)))
 OLDEST_PREFIX := $(ABSOLUTE_VENV)/kubernetes-server-$(OLDEST)
-KUBELET_PREFIX := $(ABSOLUTE_VENV)/kubernetes-node-$(KUBELET)-coredns-$(COREDNS)
+KUBELET_PREFIX := $(ABSOLUTE_VENV)/kubernetes-node-client-$(KUBELET)-coredns-$(COREDNS)
 NOMAD_PREFIX := $(ABSOLUTE_VENV)/nomad-$(NOMAD)
 HELM_PREFIX := $(ABSOLUTE_VENV)/helm-$(HELM)
 ACTIONLINT_PREFIX := $(ABSOLUTE_VENV)/actionlint-$(ACTIONLINT)
@@ -97,7 +97,7 @@ $(OLDEST_PREFIX)/.installed: $(VENV)/.locked
 	@touch $@
 
 $(KUBELET_PREFIX)/.installed: $(VENV)/.locked
-	@$(CONDA) $(@D) kubernetes-node==$(KUBELET) coredns==$(COREDNS)
+	@$(CONDA) $(@D) kubernetes-node==$(KUBELET) kubernetes-client==$(KUBELET) coredns==$(COREDNS)
 	@touch $@
 
 $(NOMAD_PREFIX)/.installed: $(VENV)/.locked

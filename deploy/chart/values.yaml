@@ -30,9 +30,11 @@ storage:
   log: 2Gi
   backup: 1Gi
 
+# With this memory limit, a node keeps to 76Mi, and the rest is for commands under `kubectl exec`. With any other, it may use
+# all of it, unless `settings` has SlimFaas__MaxMemoryBytes (docs/operations/helm.md).
 resources:
   limits:
-    memory: 76Mi
+    memory: 176Mi
     cpu: 400m
   requests:
     memory: 76Mi

@@ -28,7 +28,7 @@ from tests.cluster.api import AdminApi
 from tests.cluster.binary import KUBERNETES
 from tests.cluster.control_plane import ControlPlane
 from tests.e2e.host.support.installed import manual_yaml
-from tests.e2e.support.chart import CHART, helm, in_order, release, rendered
+from tests.e2e.support.chart import CHART, helm, in_order, notes, release, rendered
 from tests.e2e.support.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, identity, one, path_of, post, read
 from tests.e2e.support.manifests import built as kustomized
 from tests.e2e.support.namespaces import new_namespace, remove_namespace
@@ -127,7 +127,39 @@ CHOSEN: Final[Mapping[str, Any]] = {
 
 def test_default_release_equals_base(tmp_path: Path) -> None:
     base = in_order(overlay(tmp_path, "jobs", KUSTOMIZATIONS / "base"))
-    assert without_recommended_labels(release("slimfaas", "jobs")) == base
+    objects = without_recommended_labels(release("slimfaas", "jobs"))
+    # In the base, this would keep the node from using a limit that an overlay raises.
+    [container] = one(objects, "StatefulSet", "slimfaas")["spec"]["template"]["spec"]["containers"]
+    container["env"].remove({"name": "SlimFaas__MaxMemoryBytes", "value": "76Mi"})
+    assert objects == base
+
+
+@pytest.mark.parametrize(
+    ("values", "budgets"),
+    [
+        ({}, ["76Mi"]),
+        ({"resources": {"limits": {"cpu": "1"}}}, ["76Mi"]),
+        ({"resources": {"limits": {"memory": "512Mi"}}}, []),
+        ({"resources": {"limits": {"memory": "76Mi"}}}, []),
+        ({"resources": {"limits": {"memory": 500_000_000}}}, []),
+        ({"resources": {"limits": {"memory": None}}}, []),
+        ({"resources": None}, []),
+        ({"settings": {"SlimFaas__MaxMemoryBytes": "100Mi"}}, ["100Mi"]),
+        ({"extraEnv": [{"name": "SLIMFAAS__MAXMEMORYBYTES", "value": "100Mi"}]}, ["100Mi"]),
+    ],
+)
+def test_only_the_default_limit_keeps_room_for_commands(values: Mapping[str, Any], budgets: list[str]) -> None:
+    nodes = one(release("jobs", "jobs", **values), "StatefulSet", "jobs-slimfaas")
+    [container] = nodes["spec"]["template"]["spec"]["containers"]
+    assert [each["value"] for each in container["env"] if each["name"].lower().endswith("maxmemorybytes")] == budgets
+
+
+def test_notes_say_how_to_raise_a_reused_memory_limit() -> None:
+    assert "--set resources" not in notes("jobs", "jobs")
+    [advised] = re.findall(
+        r"--set resources.limits.memory=(\w+)", notes("jobs", "jobs", resources={"limits": {"memory": "76Mi"}})
+    )
+    assert release("jobs", "jobs", resources={"limits": {"memory": advised}}) == release("jobs", "jobs")
 
 
 def test_tokens_add_component_with_namespaced_names(tmp_path: Path) -> None:
@@ -519,11 +551,26 @@ def test_long_release_name_is_rejected() -> None:
 
 
 def test_notes_name_existing_objects() -> None:
-    [notes] = [text for file, text in rendered("jobs", "jobs", {}).items() if file.endswith("NOTES.txt")]
-    there = {(kind.lower(), name) for kind, name in map(identity, release("jobs", "jobs"))}
-    named = set(re.findall(r"\b(statefulset|service)/(\S+)", notes))
-    assert len(named) == 2
-    assert named <= there
+    text, objects = notes("jobs", "jobs"), release("jobs", "jobs")
+    [name] = re.findall(r"\bstatefulset/(\S+)", text)
+    [container] = one(objects, "StatefulSet", name)["spec"]["template"]["spec"]["containers"]
+    assert re.findall(r"port-forward pod/(\S+)", text) == [f"{name}-0"]
+    assert set(re.findall(r"exec (\S+) -c (\S+)", text)) == {(f"{name}-0", container["name"])}
+    assert f"cat {container_environment(objects, name)['SlimData__Directory']}/local-token" in text
+
+
+@pytest.mark.parametrize(
+    ("jobs", "command"),
+    [
+        ((), "status"),
+        (("Default",), "status"),
+        (("a; b",), "status"),
+        (("Default", "greet", "sum"), "run --wait greet"),
+    ],
+)
+def test_notes_run_a_job_of_the_release(jobs: Sequence[str], command: str) -> None:
+    text = notes("jobs", "jobs", configuration={"Configurations": {job: {"Image": "busybox:1"} for job in jobs}})
+    assert re.findall(r"(?m)^  .*\bslimjobs (.*)", text) == [command] * 2
 
 
 def test_release_forms_tls_cluster_and_runs_job(plane: ControlPlane, admin: AdminApi, tmp_path: Path) -> None:

@@ -11,3 +11,20 @@ limit, which Kubernetes would refuse. The limit then equals the request.
 {{- end -}}
 {{- toYaml $resources -}}
 {{- end -}}
+
+{{- define "slimjobs.memoryLimit" -}}
+{{- ((.Values.resources | default dict).limits | default dict).memory | default "" -}}
+{{- end -}}
+
+{{- /*
+The node's own share of the default memory limit, whose rest is for commands under `kubectl exec`. Empty if the values
+choose another limit, which is then all the node's, or a share of their own. Settings ignore the case of their names.
+*/ -}}
+{{- define "slimjobs.memoryBudget" -}}
+{{- $names := keys (.Values.settings | default dict) -}}
+{{- range .Values.extraEnv }}
+  {{- $names = append $names .name }}
+{{- end }}
+{{- $isChosen := has "slimfaas__maxmemorybytes" (join " " $names | lower | splitList " ") -}}
+{{- if and (eq (include "slimjobs.memoryLimit" .) "176Mi") (not $isChosen) }}76Mi{{ end }}
+{{- end -}}

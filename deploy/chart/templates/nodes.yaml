@@ -81,6 +81,10 @@ spec:
               value: /database
             - name: SlimData__BackupDirectory
               value: /backup
+            {{- with include "slimjobs.memoryBudget" . }}
+            - name: SlimFaas__MaxMemoryBytes
+              value: {{ . }}
+            {{- end }}
             {{- if $tlsSecret }}
             - name: SlimData__TlsCertificate
               value: /tls/tls.crt

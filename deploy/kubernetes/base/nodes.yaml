@@ -94,7 +94,7 @@ spec:
                 command: ["sleep", "5"]
           resources:
             limits:
-              memory: 76Mi
+              memory: 176Mi # the node fits in 76Mi; each command under `kubectl exec` takes another 14
               cpu: 400m
             requests:
               memory: 76Mi

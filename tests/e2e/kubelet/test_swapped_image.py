@@ -1,13 +1,17 @@
 """SlimFaas' own manifests, in which only the images are replaced."""
 
+import re
+import secrets
 from pathlib import Path
 
 import pytest
 import yaml
 
+from slimjobs.client import Client
 from tests.e2e.kubelet.support.images import FIBONACCI, NODE
 from tests.e2e.kubelet.support.installation import eventually, new_installation
-from tests.e2e.support.manifests import DEMO, built, one
+from tests.e2e.kubelet.support.terminal import Terminal
+from tests.e2e.support.manifests import DEMO, built, one, path_of
 
 PRINTED = Path(__file__).parents[1] / "specification.yaml"
 
@@ -46,6 +50,53 @@ def test_printed_stateful_set_starts_and_restarts(nodes):
     nodes.delete_pods()
     nodes.until_ready(1, without=old)
     assert_runs_job(nodes)
+
+
+def apply_remedy(nodes, objects, status):
+    """Add the lines of the fault in this output of `status`, and wait for the new pod."""
+    stateful_set, old = one(objects, "StatefulSet", "slimfaas"), nodes.pods()
+    lines = yaml.safe_load("\n".join(re.findall("`(.*?)`", status)))
+    pod = stateful_set["spec"]["template"]["spec"]
+    pod["containers"][0]["volumeMounts"] = lines.pop("volumeMounts")
+    if claims := lines.pop("volumeClaimTemplates", None):
+        claims[0]["spec"]["storageClassName"] = "disk"  # this cluster has no default
+        stateful_set["spec"]["volumeClaimTemplates"] = claims
+    pod.update(lines)
+    assert nodes.admin.request("DELETE", f"{path_of(stateful_set)}/slimfaas").status == 200
+    eventually(lambda: not nodes.pods(), "the pod is gone")
+    nodes.apply(stateful_set)
+    nodes.until_ready(1, without=old)
+
+
+@pytest.mark.parametrize("has_empty_dir", [True, False], ids=["as printed", "without volumes"])
+def test_remedy_for_data_on_no_volume_keeps_the_data(nodes, kubeconfig, tmp_path, has_empty_dir):
+    terminal, kubectl = Terminal(kubeconfig, tmp_path), f"kubectl -n {nodes.namespace}"
+    in_pod, objects = f"{kubectl} exec slimfaas-0 --", printed()
+    if not has_empty_dir:
+        del one(objects, "StatefulSet", "slimfaas")["spec"]["template"]["spec"]["volumes"]
+    nodes.apply(*objects)
+    nodes.until_ready(1)
+    status = terminal.run(f"{in_pod} slimjobs status", exit_code=1)
+    assert "is on no volume" in status
+    assert_runs_job(nodes)
+
+    apply_remedy(nodes, objects, status)
+    assert "nothing needs attention" in terminal.run(f"{in_pod} slimjobs status")
+    terminal.run(f"{in_pod} slimjobs queue pause fibonacci")
+    queued = nodes.trigger("fibonacci", "30")
+    if has_empty_dir:
+        with terminal.forwarding(f"{kubectl} port-forward pod/slimfaas-0 5000"):
+            administrator = Client("http://localhost:5000", token=terminal.run(f"{in_pod} cat /database/local-token"))
+            for _ in range(300):  # three times the sizeLimit
+                run = administrator.request("POST", "/job/fibonacci", {"Args": [secrets.token_hex(50_000)]}).body["Id"]
+                administrator.request("DELETE", f"/job/fibonacci/{run}")
+        used = terminal.run(f"{in_pod} du --summarize --block-size=1 /database")  # as the kubelet measures it
+        assert int(used.split()[0]) <= 10 << 20
+
+    terminal.run(f"{in_pod} sh -c 'kill 1'")
+    eventually(lambda: nodes.pods()[0]["status"]["containerStatuses"][0]["restartCount"], "the container has restarted")
+    eventually(nodes.serves, "the node serves")
+    assert nodes.request("GET", f"/job/fibonacci/{queued}")["Status"] == "Queued"
 
 
 def test_ordered_stateful_set_starts_restarts_and_rolls(nodes):

@@ -34,6 +34,11 @@ def rendered(
     return texts
 
 
+def notes(name: str, namespace: str, **values: Any) -> str:
+    """What Helm prints after it has installed the release."""
+    return rendered(name, namespace, values)["slimjobs/templates/NOTES.txt"]
+
+
 def release(
     name: str, namespace: str, cluster: Sequence[str] = (), chart: Path = CHART, **values: Any
 ) -> list[Manifest]:

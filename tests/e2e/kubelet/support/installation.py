@@ -97,10 +97,10 @@ class Installation:
             assert [each for _, each in states if each["restartCount"]] == []
             return [pod for pod, each in states if each["ready"]]
 
-        eventually(lambda: len(ready_pods()) == replicas and self._serves(), f"{replicas} pods are ready")
+        eventually(lambda: len(ready_pods()) == replicas and self.serves(), f"{replicas} pods are ready")
         return ready_pods()
 
-    def _serves(self) -> bool:
+    def serves(self) -> bool:
         try:
             self.request("GET", "/jobs/status")
         except ClientError:
@@ -115,6 +115,9 @@ class Installation:
 
     def request(self, method: str, path: str, body: object = None) -> Any:
         return self.client().request(method, path, body).body
+
+    def metrics(self) -> str:
+        return b"".join(self.client().stream("/metrics")).decode()
 
     def trigger(self, job: str, *arguments: str) -> str:
         return self.request("POST", f"/job/{job}", {"Args": [*arguments]} if arguments else {})["Id"]

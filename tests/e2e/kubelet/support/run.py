@@ -2,8 +2,8 @@
 
     python -m tests.e2e.kubelet.support.run PROGRAMS [ARGUMENTS OF PYTEST]
 
-PROGRAMS is a folder with kubelet, kube-proxy and coredns. If a test fails, the logs of the components and of the
-remaining pods, and the jobs' ledgers, are kept in build/kubelet.
+PROGRAMS is a folder with kubelet, kube-proxy, kubectl and coredns. If a test fails, the logs of the components and of
+the remaining pods, and the jobs' ledgers, are kept in build/kubelet.
 """
 
 from __future__ import annotations
@@ -74,6 +74,7 @@ def inside(directory: str, programs: str, *arguments: str) -> int:
             pass
         return os.waitstatus_to_exitcode(ended[1])
     signal.signal(signal.SIGINT, signal.SIG_DFL)
+    os.environ["PATH"] = f"{programs}:{os.environ['PATH']}"  # for kubectl
     with real_cluster(root / "cluster", Path(programs), sorted(root.glob("*.tar"))) as cluster:
         options = [f"--kubeconfig={cluster.plane.kubeconfig('admin')}", f"--basetemp={root}/pytest"]
         return int(pytest.main([*TESTS, *options, *arguments], [ClusterPlugin(cluster)]))

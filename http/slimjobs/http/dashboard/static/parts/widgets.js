@@ -31,7 +31,7 @@ export const icon = (name) =>
   svg("svg", { class: "icon", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
 
 /** The word for the state of a run. It is the `Status`, unless that alone would mislead. */
-export function statusOf({ Status: word, Reason: reason, Attempts: attempts, Stopping: isStopping }) {
+export function statusOf({ Status: word, Reason: reason, Attempts: attempts, Stopping: isStopping = false }) {
   if (isStopping) return "Stopping";
   if (word === "Failed" && reason === "Cancelled") return "Cancelled";
   if (word === "Deleted" && reason === "OutcomeUnknown") return "Unknown";

@@ -4,7 +4,7 @@ import { ApiError } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { doubtCaller, refresh } from "../lib/service.js";
 import { toast } from "../parts/toasts.js";
-import { button, buttons } from "../parts/widgets.js";
+import { button, buttons, wholeWords } from "../parts/widgets.js";
 
 const MAX_ERRORS_SHOWN = 10;
 
@@ -61,7 +61,7 @@ function showError(form, error) {
       .map(errorText)
       .join("\n");
   for (const control of controls) markField(control, textAt(control));
-  render(form.querySelector(".form-error"), textAt(undefined));
+  render(form.querySelector(".form-error"), wholeWords(textAt(undefined)));
   const invalid = form.querySelectorAll("[aria-invalid]");
   for (const control of invalid) control.closest("details")?.setAttribute("open", "");
   invalid[0]?.focus();

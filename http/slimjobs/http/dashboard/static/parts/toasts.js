@@ -4,7 +4,7 @@ import { ApiError } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { keepingFocus } from "../lib/focus.js";
 import { doubtCaller, refresh } from "../lib/service.js";
-import { button, icon } from "./widgets.js";
+import { button, icon, wholeWords } from "./widgets.js";
 
 const SHOWN_MS = 8000;
 const MAX_SHOWN = 3;
@@ -14,7 +14,8 @@ export function toast(content, tone = "good", stays = tone === "bad") {
   const list = document.getElementById("toasts");
   const remove = () => keepingFocus(() => item.remove());
   const dismiss = button("×", remove, { kind: "plain", label: "Dismiss" });
-  const item = h("div", { class: "toast" }, h("span", { class: tone }, icon(tone)), h("p", null, content), dismiss);
+  const text = h("p", null, typeof content === "string" ? wholeWords(content) : content);
+  const item = h("div", { class: "toast" }, h("span", { class: tone }, icon(tone)), text, dismiss);
   list.append(item);
   if (list.children.length > MAX_SHOWN) list.firstChild.remove();
   if (!stays) setTimeout(remove, SHOWN_MS);

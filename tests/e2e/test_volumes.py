@@ -71,6 +71,7 @@ def test_every_node_lists_the_fault_of_one_member(start, tmp_path):
         for node in nodes:
 
             def faults(node=node):
-                return [each["Nodes"] for each in node.get("/attention") if "no volume" in each["Text"]]
+                return [each["Nodes"] for each in node.get("/attention") if each["Kind"] == "NoVolume"]
 
             node.until(lambda: faults() == [[PODS[2]]], "the fault names its node")
+            assert slimjobs("status", "--url", node.url).returncode == 1

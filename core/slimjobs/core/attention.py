@@ -38,6 +38,7 @@ class AttentionKind(StrEnum):
     MEMBER_UNREACHABLE = "MemberUnreachable"
     SEPARATE_RUNNERS = "SeparateRunners"
     PODS_NOT_GATED = "PodsNotGated"
+    NO_VOLUME = "NoVolume"
     JOB_REMOVED = "JobRemoved"
     HOOK_REFUSED = "HookRefused"
     RUNNER_DISK = "RunnerDisk"

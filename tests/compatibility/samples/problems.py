@@ -32,9 +32,7 @@ from slimjobs.core.node.history.problems import Losses, StoreFacts
 from slimjobs.core.node.host import detect_environment
 from slimjobs.core.node.notifications.hook_secrets import check_secrets
 from slimjobs.core.node.notifications.sender import WebhookSender
-from slimjobs.core.orchestrators.kubernetes.discovery.own_pod import Container, EmptyDir, PodLayout, PodVolume
 from slimjobs.core.ports.orchestrator import NOTE_SUFFIX
-from slimjobs.deploy.server import volume
 from slimjobs.deploy.server.unknown_users import unknown_user_problems
 from slimjobs.eventlog.events import cluster, definitions, schedules
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
@@ -111,15 +109,6 @@ def unknown_users():
     settings = read_settings(variables, {}, detect_environment({})).settings
     known = KnownProblems(MachineSettings(), str, tuple, tuple)
     known.on_report(inputs.ProblemsReported("local users", unknown_user_problems(settings, in_pod=False)), None)
-    yield known.describe(State())
-
-
-def no_volume():
-    container = Container("slimfaas")
-    pod = PodLayout((container,), volumes=(PodVolume("slimfaas-volume", EmptyDir()),))
-    text = volume._no_volume_text(Path("/database"), container, pod, "slimfaas-0")
-    known = KnownProblems(MachineSettings(), str, tuple, tuple)
-    known.on_report(inputs.ProblemsReported("volume", (text,)), None)
     yield known.describe(State())
 
 
@@ -294,7 +283,6 @@ CAUSES = (
     history,
     unknown_users,
     exposed_secrets,
-    no_volume,
 )
 
 

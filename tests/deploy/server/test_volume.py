@@ -9,7 +9,6 @@ import yaml
 from structlog.testing import capture_logs
 
 from slimjobs.core.configuration.settings.settings import read_settings
-from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH
 from slimjobs.core.node.host import detect_environment
 from slimjobs.core.orchestrators.kubernetes.discovery import own_pod
 from slimjobs.deploy.server.volume import MOUNT_INFO, find_volume
@@ -46,7 +45,7 @@ def pod(*containers, volumes=VOLUMES, **spec):
 
 @pytest.fixture
 def find(api, tmp_path, monkeypatch):
-    """Returns the limit and the problems of a node that gets this response. Its mounts are in `mounted`."""
+    """Returns the limit and the faults of a node that gets this response. Its mounts are in `mounted`."""
     monkeypatch.setattr("socket.gethostname", lambda: POD)
 
     async def find(response, mounted=(), **given):
@@ -55,8 +54,8 @@ def find(api, tmp_path, monkeypatch):
         mount_info.write_text("".join(f"7 6 8:1 / {point} rw - ext4 /dev/sda1 rw\n" for point in ("/", *mounted)))
         variables = {"SlimData__Directory": "/database", "SlimData__Peers": f"{POD}=127.0.0.1:3262", **given}
         settings = read_settings(variables, {}, detect_environment({})).settings
-        found, problems = await find_volume(settings, variables | api.environment, api.service_account, mount_info)
-        return found.max_bytes, problems
+        found, faults = await find_volume(settings, variables | api.environment, api.service_account, mount_info)
+        return found.max_bytes, faults
 
     return find
 
@@ -96,10 +95,10 @@ async def test_relative_directory_and_symbolic_links_are_resolved(find, tmp_path
 async def test_link_that_leaves_the_volume_is_a_fault(find, tmp_path):
     (tmp_path / "volume").mkdir()
     (tmp_path / "volume" / "data").symlink_to("/elsewhere")
-    _, [problem] = await find(
+    _, [fault] = await find(
         pod(container({tmp_path / "volume": "small"})), SlimData__Directory=str(tmp_path / "volume" / "data")
     )
-    assert 'mountPath: "/elsewhere"' in problem
+    assert 'mountPath: "/elsewhere"' in fault.remedy
 
 
 @pytest.mark.parametrize(
@@ -114,8 +113,8 @@ async def test_backups_beside_the_data_get_a_share_of_its_volume(find, backups, 
 async def test_mounts_of_a_sidecar_do_not_count(find):
     sidecar = container({"/database": "small"}, "proxy", ["PROXY_PORT"])
     assert await find(pod(sidecar, container({"/database": "claim"})), ["/database"]) == (None, ())
-    _, [problem] = await find(pod(sidecar, container({})))
-    assert "to the container slimfaas," in problem
+    _, [fault] = await find(pod(sidecar, container({})))
+    assert "to the container slimfaas," in fault.remedy
 
 
 async def test_container_without_variables_is_known_by_its_mounts(find):
@@ -123,28 +122,27 @@ async def test_container_without_variables_is_known_by_its_mounts(find):
     assert await find(pod(*containers), ["/database"]) == (10 * MIB, ())
 
 
-def lines_to_add(problem):
-    assert len(problem) <= MAX_TEXT_LENGTH, "webhooks get the whole text"
-    return yaml.safe_load("\n".join(re.findall("`(.*?)`", problem)))
+def lines_to_add(fault):
+    return yaml.safe_load("\n".join(re.findall("`(.*?)`", fault.remedy)))
 
 
 @pytest.mark.parametrize("mounts", [{}, {"/database2": "large"}, {"/database/runner": "large"}])
 async def test_fault_has_the_mount_of_an_unused_volume(find, mounts):
-    limit, [problem] = await find(pod(container(mounts), volumes=VOLUMES[:2]))
+    limit, [fault] = await find(pod(container(mounts), volumes=VOLUMES[:2]))
     assert limit is None
-    assert lines_to_add(problem) == {"volumeMounts": [{"name": "small", "mountPath": "/database"}]}
+    assert lines_to_add(fault) == {"volumeMounts": [{"name": "small", "mountPath": "/database"}]}
 
 
 async def test_fault_prefers_an_unused_claim(find):
-    _, [problem] = await find(pod(container({}), securityContext={"fsGroup": 1}), SlimData__MaxBytes="6Mi")
-    assert lines_to_add(problem) == {"volumeMounts": [{"name": "claim", "mountPath": "/database"}]}
+    _, [fault] = await find(pod(container({}), securityContext={"fsGroup": 1}), SlimData__MaxBytes="6Mi")
+    assert lines_to_add(fault) == {"volumeMounts": [{"name": "claim", "mountPath": "/database"}]}
 
 
 async def test_fault_declares_a_claim_if_no_volume_suits(find):
     shared = {"name": "shared", "persistentVolumeClaim": {"claimName": "shared"}}
     volumes = [shared, VOLUMES[0], VOLUMES[2], {"name": "keys", "secret": {"secretName": "keys"}}]
-    _, [problem] = await find(pod(container({}), volumes=volumes, initContainers=[container({"/work": "small"})]))
-    lines = lines_to_add(problem)
+    _, [fault] = await find(pod(container({}), volumes=volumes, initContainers=[container({"/work": "small"})]))
+    lines = lines_to_add(fault)
     [claim] = lines["volumeClaimTemplates"]
     assert lines["volumeMounts"] == [{"name": claim["metadata"]["name"], "mountPath": "/database"}]
     assert lines["securityContext"] == {"fsGroup": os.getgid()}

@@ -128,7 +128,7 @@ class TokensLoaded(msgspec.Struct, frozen=True):
     names: frozenset[str] | None
 
 
-ProblemSource = Literal["configuration", "access tokens", "proxy", "local users", "volume", "backups"]
+ProblemSource = Literal["configuration", "access tokens", "proxy", "local users", "backups"]
 
 
 class ProblemsReported(msgspec.Struct, frozen=True):

@@ -13,6 +13,7 @@ import msgspec
 import structlog
 import trio
 
+from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.configuration.settings.settings import Settings
 from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.machine import Machine
@@ -86,7 +87,7 @@ async def run_node(
     access: Access | None = None,
     pod: OwnPod | None = None,
     in_pod: bool = False,
-    volume_problems: tuple[str, ...] = (),
+    volume_faults: tuple[AttentionEntry, ...] = (),
     *,
     task_status: trio.TaskStatus[RunningNode] = trio.TASK_STATUS_IGNORED,
 ) -> None:
@@ -145,7 +146,7 @@ async def run_node(
             nursery, node, history, WebhookTask(node, source, NotificationLinks(settings.public_url, settings.logs_url))
         )
         node.report_problems("local users", user_problems)
-        node.report_problems("volume", volume_problems)
+        node.report_attention("volume", volume_faults)
         source.use_runner(backend.enforces_resources)
         _start_periodic_tasks(
             nursery, node, settings, source=source, declaration=declaration, folder=folder, tokens=tokens

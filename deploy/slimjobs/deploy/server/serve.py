@@ -10,6 +10,7 @@ from typing import Final
 import structlog
 import trio
 
+from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.node.configuration.memory import reserve_at_start
 from slimjobs.core.node.configuration.source import ConfigurationSource
@@ -115,16 +116,16 @@ async def _serve(settings: Settings, source: ConfigurationSource, service_accoun
         settings, pod = await find_peers(settings, os.environ, service_account)
         watched_pod = pod if isinstance(access, PodAccess) else None  # otherwise Kubernetes may be another cluster
         in_pod = POD_VARIABLE in os.environ  # a pod need not mount a service account
-        volume_problems: tuple[str, ...] = ()
+        volume_faults: tuple[AttentionEntry, ...] = ()
         if in_pod:
             from slimjobs.deploy.server.volume import find_volume  # a node outside a pod does not need it
 
-            settings, volume_problems = await find_volume(settings, os.environ, service_account)
+            settings, volume_faults = await find_volume(settings, os.environ, service_account)
         in_pod |= settings.orchestrator is OrchestratorKind.DOCKER and in_container()
         if isinstance(access, PodAccess):
             settings = with_installation(settings, detect_environment(os.environ, service_account), pod)
         running: RunningNode = await nursery.start(
-            run_node, settings, source, stop, access, watched_pod, in_pod, volume_problems
+            run_node, settings, source, stop, access, watched_pod, in_pod, volume_faults
         )
         started.set()
         nursery.start_soon(_log_when_ready, running, settings)

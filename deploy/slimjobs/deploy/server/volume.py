@@ -2,7 +2,7 @@
 
 SlimFaas' StatefulSet declares an `emptyDir` with a `sizeLimit` of 10Mi, and does not mount it:
 
-    as it is        each restart of the container erases the data    a fault, with the mount to add
+    as it is        each restart of the container erases the data    the fault `NoVolume`, with the mount to add
     with the mount  Kubernetes evicts the pod above 10Mi, although   the node keeps its data within 10Mi
                     the file system reports the machine's disk
 
@@ -21,6 +21,7 @@ from typing import Final
 
 import structlog
 
+from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.settings.settings import SMALLEST_VOLUME_BYTES, Settings
 from slimjobs.core.configuration.settings.stateful_set import parse_pod_name
@@ -41,8 +42,8 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 async def find_volume(
     settings: Settings, environment: Mapping[str, str], service_account: Path, mount_info: Path = MOUNT_INFO
-) -> tuple[Settings, tuple[str, ...]]:
-    """The settings of a node in a pod, with the limit of its volume unless they have one; and its problems.
+) -> tuple[Settings, tuple[AttentionEntry, ...]]:
+    """The settings of a node in a pod, with the limit of its volume unless they have one; and its fault, if any.
 
     The settings must have the peers already: a pod without any belongs to no StatefulSet.
     """
@@ -61,7 +62,7 @@ async def find_volume(
     container = _own_container(pod, environment, mount_points)
     mount = _mount_of(directory, container)
     if mount is None:
-        return settings, (_no_volume_text(directory, container, pod, name),)
+        return settings, (_no_volume_fault(directory, container, pod, name),)
     if settings.max_bytes is None:
         settings = dataclasses.replace(settings, max_bytes=_limit(settings, mount, container, pod))
     return settings, ()
@@ -123,8 +124,8 @@ def _limit(settings: Settings, mount: Mount, container: Container, pod: PodLayou
     return size
 
 
-def _no_volume_text(directory: Path, container: Container, pod: PodLayout, pod_name: str) -> str:
-    """The fault. It is the same on all nodes, so that the leader lists it once."""
+def _no_volume_fault(directory: Path, container: Container, pod: PodLayout, pod_name: str) -> AttentionEntry:
+    """The fault, with the lines to add. It is the same on all nodes, so that the leader lists it once."""
     path = json.dumps(str(directory))
     volume = _unused_volume(pod, pod_name)
     lines = [
@@ -138,9 +139,11 @@ def _no_volume_text(directory: Path, container: Container, pod: PodLayout, pod_n
             "to its own spec (delete it and create it again), "
             f"`volumeClaimTemplates: [{{metadata: {{name: {_NEW_CLAIM}}}, spec: {claim}}}]`"
         )
-    return (
-        "The data directory is on no volume, so a restart of the container erases this node's queue and schedules. "
-        f"Back them up, and then add to the StatefulSet: {'; '.join(lines)}"
+    return AttentionEntry(
+        AttentionKind.NO_VOLUME,
+        AttentionSeverity.FAULT,
+        "The data directory is on no volume, so a restart of a node's container erases its queue and schedules",
+        f"back them up, and then add to the StatefulSet: {'; '.join(lines)}",
     )
 
 

@@ -498,8 +498,8 @@ def test_values_for_production_give_a_node_128_mib_and_one_processor() -> None:
     values = manual_yaml("Production on Kubernetes", "docs/operations/kubernetes-production.md")
     objects = release("jobs", "jobs", **yaml.safe_load(values))
     [node] = one(objects, "StatefulSet", "jobs-slimfaas")["spec"]["template"]["spec"]["containers"]
-    size = {"cpu": "1", "memory": "128Mi"}
-    assert node["resources"] == {"requests": size, "limits": size}
+    assert node["resources"] == {"requests": {"cpu": "1", "memory": "128Mi"}, "limits": {"cpu": "1", "memory": "228Mi"}}
+    assert {"name": "SlimFaas__MaxMemoryBytes", "value": "128Mi"} in node["env"]
 
 
 def checked(objects: list[Manifest], folder: Path, *options: str, **variables: str) -> subprocess.CompletedProcess[str]:

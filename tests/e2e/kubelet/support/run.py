@@ -28,6 +28,7 @@ from tests.e2e.support.image import PROJECT_ROOT
 TESTS: Final = ("tests/e2e/kubelet", "tests/e2e/test_any_cluster.py")
 LOGS: Final = PROJECT_ROOT / "build" / "kubelet"
 PACKAGES: Final = {  # by a program that each contains
+    "chromium": "chromium",
     "containerd": "containerd",
     "runc": "runc",
     str(PLUGINS / "bridge"): "containernetworking-plugins",

@@ -74,6 +74,10 @@ def test_pause_of_one_schedule_is_named_linked_and_found(page, service):
     page.get_by_role("searchbox", name="Schedule").fill("sync / cedar")
     press(page, "Search")
     expect(page.locator("td[data-label=Change]")).to_have_text(["Schedule removed", "Schedule added"])
+    with page.expect_download() as download:
+        press(page, "Download CSV")
+    assert "cedar" in download.value.path().read_text()
+    assert "birch" not in download.value.path().read_text()
     assert_accessible(page)
 
     visit_at_its_time(page, service, "#/sync")
@@ -87,7 +91,9 @@ def test_times_of_a_pause_that_goes_on_have_no_run(page, service):
     expect(card(page, "Past runs")).to_contain_text("It has not been due yet.")
     service.advance(timedelta(minutes=2))
     visit_at_its_time(page, service, "#/sync/schedules/acme")
-    expect(row(card(page, "Past runs"), "00:01:00")).to_contain_text("No run because the schedule is paused")
+    expect(row(card(page, "Past runs"), "00:01:00")).to_contain_text(
+        "No run from this time on, because the schedule is paused"
+    )
     expect(card(page, "Past runs")).not_to_contain_text("not been due")
 
 
@@ -123,7 +129,8 @@ def test_schedule_with_a_refused_value_has_no_next_runs(page, service):
 
     visit_at_its_time(page, service, "#/sync")
     expect(fact(page, "Starts")).to_have_text("Every minute (UTC) with ROWS=50 Cannot run")
-    expect(card(page, "Schedules").locator("td[data-label=Next]")).to_contain_text("ROWS")
+    expect(card(page, "Schedules").locator("td[data-label=Schedule]")).to_contain_text("ROWS")
+    expect(page.locator("td[data-label=Next]")).to_have_count(0)
     assert_accessible(page)
 
     service.reload(configuration())

@@ -57,7 +57,9 @@ def test_page_is_cleared_while_the_node_is_unreachable(page, served):
     expect(page.get_by_role("main")).to_have_text("You are signed out.")
     expect(page.locator("#warning")).to_have_text("The service does not respond. Retrying…")
     page.go_forward()
-    expect(page.get_by_role("main")).to_have_text("Loading…")
+    expect(page.get_by_role("main")).to_have_text(
+        "UnavailableThis page appears as soon as it can be read from the service."
+    )
     assert private_words(page) == []
     page.go_back()
     page.unroute_all()

@@ -56,6 +56,14 @@ async def send(client, method, path, body):
     return await client.request(method, path, json.dumps(body).encode())
 
 
+async def test_external_caller_gets_the_changes_of_a_schedule_without_its_alias(clients):
+    schedule = (await send(clients.admin, "PUT", PATH, DAILY)).json["Id"]
+    await clients.admin.request("POST", f"{PATH}/pause")
+    for client, alias in ((clients.admin, "acme"), (clients.external, None)):
+        changes = (await client.request("GET", f"/changes?schedule={schedule}")).json
+        assert [(each["Action"], each.get("Alias")) for each in changes] == [("Paused", alias), ("Added", alias)]
+
+
 async def test_changes_name_only_the_bounds_that_were_edited(clients):
     for body in TRIAL, TRIAL | {"NotBefore": "2400-03-02"}, DAILY | {"NotBefore": "2400-03-02"}:
         await send(clients.admin, "PUT", PATH, body)

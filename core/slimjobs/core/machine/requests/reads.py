@@ -132,7 +132,14 @@ def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
     state, caller = ctx.state, query.rights
     is_visible, select = partial(access.may_use_job, state, caller, Right.SEE), partial(_page_of_names, query)
     shown = listing.status_of_definitions(
-        state, is_visible, ctx.now_ms, query.rows, viewer=caller, select=select, max_queued_rows=ctx.max_rows
+        state,
+        is_visible,
+        ctx.now_ms,
+        query.rows,
+        viewer=caller,
+        select=select,
+        max_queued_rows=ctx.max_rows,
+        obstacle=ctx.obstacles(False),
     )
     pools = visible_pools(state, caller, with_holders=True)
     if not caller.is_admin:

@@ -100,7 +100,7 @@ export function pager(cursor, next) {
 }
 
 /** Saves all rows that match what the form shows, and submits the form if that was only typed. */
-export const csvButton = (path, filter) =>
+export const csvButton = (path, filter, asRequest = (query) => query) =>
   button("Download CSV", () => {
     const form = document.querySelector("form.filters");
     if (!form.reportValidity()) return;
@@ -111,6 +111,6 @@ export const csvButton = (path, filter) =>
     const query = { ...Object.fromEntries(others), ...filterOf(currentUrl().query, names), format: "csv" };
     perform(`download ${path}`, async () => {
       const progress = toast("Downloading…", "waiting");
-      await download(path, query, `${path}.csv`).finally(() => progress.remove());
+      await download(path, asRequest(query), `${path}.csv`).finally(() => progress.remove());
     });
   });

@@ -40,10 +40,8 @@ export const sourceName = ({ Source: source }) => (source === "Api" ? "API" : so
 export const scheduleBadge = ({ Ended, Paused, CannotRun }) =>
   Ended ? badge("Ended") : [Paused && badge("Paused", "waiting"), CannotRun && badge("Cannot run", "bad")];
 
-function nextCell({ Paused, Ended, CannotRun, NextExecutionTimestamp: next }) {
-  if (CannotRun && !Ended) return quiet(CannotRun);
-  return !Paused && next >= 0 && [time(next), " ", quiet(ago(next))];
-}
+const nextCell = ({ Paused, CannotRun, NextExecutionTimestamp: next }) =>
+  !Paused && !CannotRun && next >= 0 && [time(next), " ", quiet(ago(next))];
 
 /** The schedules, each with its latest `dueTimes`. That takes a request for each, and a few for the runs of all. */
 export async function withDueTimes(schedules) {
@@ -86,6 +84,7 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
           h("span", { "data-tip": each.Schedule }, scheduleLink(each.Name, each.Id, describeSchedule(each))),
           describeBounds(each) && [" ", quiet(describeBounds(each))],
           scheduleBadge(each),
+          !each.Ended && each.CannotRun && h("div", null, quiet(each.CannotRun)),
         ],
       },
       { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
@@ -134,7 +133,7 @@ function whyNoFires({ Paused, LastExecutionTimestamp: firedAt, LastOutcome: last
 }
 
 function fireDetail(fire) {
-  if (fire.isOpen) return "because the schedule is paused, nor for any time since";
+  if (fire.isOpen) return "from this time on, because the schedule is paused";
   const late = fire.Outcome === "Late" && `by ${duration(fire.LateMilliseconds)}`;
   const reason = fire.Reason && `because ${reasonText(fire.Reason)}`;
   const until = time(fire.Until, () => shortTimes(fire.Instant, fire.Until)[1]);

@@ -70,11 +70,11 @@ function when({ total, next, shown }, isHeld) {
   const inWords = (schedule) => {
     const input = inputOf(/** @type {any} */ (schedule), MAX_INPUT_CHARACTERS);
     const remark = schedule.Ended ? " (ended)" : schedule.Paused ? " (paused)" : schedule.CannotRun && " (cannot run)";
-    return [describeSchedule(schedule), input && [" with ", input], next !== null && remark];
+    return [describeSchedule(schedule), input && [" with ", input], (next !== null || total > 1) && remark];
   };
   const words = total > MAX_SCHEDULES_NAMED ? count(total, "schedule") : joined(shown.map(inWords), "; ");
   if (next !== null) return [words, " ", quiet("· next ", ago(next), isHeld && ", but no run starts during the pause")];
-  if (shown.some((each) => each.CannotRun && !each.Ended)) return [words, " ", badge("Cannot run", "bad")];
+  if (shown.every((each) => each.CannotRun && !each.Ended)) return [words, " ", badge("Cannot run", "bad")];
   if (shown.some((each) => each.Paused && !each.Ended)) return [words, " ", badge("Paused", "waiting")];
   return [words, " ", shown.every((each) => each.Ended) && badge(total > shown.length ? "Paused or ended" : "Ended")];
 }

@@ -19,16 +19,20 @@ import {
 } from "../parts/lists.js";
 import { loaded, pageHeader } from "../parts/widgets.js";
 
+/** "Schedule" also takes `sync / acme`, as the column "Of" shows it. */
+function asRequest(filter) {
+  const [, job, schedule] = filter.schedule?.match(/^([^/]+?) *\/ *(.+)$/) ?? [];
+  return job ? { ...filter, job, schedule } : filter;
+}
+
 export function changesView(query) {
-  const filter = filterOf(query, ["job", "kind", "schedule", "caller", "from", "to"]);
-  const [, job, schedule] = query.schedule?.match(/^([^/]+?) *\/ *(.+)$/) ?? []; // as the column "Of" shows it
-  if (job) Object.assign(filter, { job, schedule });
+  const filter = asRequest(filterOf(query, ["job", "kind", "schedule", "caller", "from", "to"]));
   const page = new Source(() => getNewPage("changes", { ...filter, limit: PAGE_SIZE, continue: query.continue }));
   const jobs = jobFilter(query);
   const kinds = ["Definition", "Schedule", "Queue", ...(may("admin") ? ["Pool", "Member", "Cluster"] : [])];
 
   const draw = () => [
-    pageHeader("Changes", null, csvButton("changes", filter)),
+    pageHeader("Changes", null, csvButton("changes", filter, asRequest)),
     filterForm([
       jobs.field(),
       choiceFilter(

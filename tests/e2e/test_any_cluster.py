@@ -143,6 +143,7 @@ def test_replaced_job_keeps_slot_until_gone(namespace: Namespace, tmp_path: Path
             # As `kubectl replace --force` recreates it.
             metadata = {"name": name, "labels": written["metadata"]["labels"]}
             pod = written["spec"]["template"]
+            del pod["spec"]["schedulingGates"]  # with our gate, the copy would never run
             for labels in (metadata["labels"], pod["metadata"]["labels"]):
                 for label in [each for each in labels if each.endswith(("controller-uid", "io/job-name"))]:
                     del labels[label]

@@ -49,7 +49,9 @@ class ObjectVersion(NamedTuple):
     @property
     def is_alive(self) -> bool:
         """Whether any container of the pod may run."""
-        return self.change != "DELETED" and self.object["status"].get("phase") not in TERMINAL_PHASES
+        if self.change == "DELETED" or self.object["spec"].get("schedulingGates"):
+            return False
+        return self.object["status"].get("phase") not in TERMINAL_PHASES
 
 
 class Recorder:

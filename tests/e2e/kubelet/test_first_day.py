@@ -31,12 +31,12 @@ def test_first_run_by_the_notes(nodes, terminal):
     text = notes("slimfaas", nodes.namespace, configuration=CONFIGURATION)
     wait, run_in_pod, forward, *sign_in_and_run, print_token = re.findall(r"(?m)^  (\S.*)", text)
     terminal.run(wait)
-    assert "Succeeded" in terminal.run(run_in_pod)
+    assert " succeeded" in terminal.run(run_in_pod)
     with terminal.forwarding(forward), chromium() as browser:
         [url] = re.findall(r"open (\S+),", text)
         assert Client(url, token="").request("GET", "/whoami").body["TokenKinds"] == ["Local"]
         *output, token = terminal.run("\n".join([*sign_in_and_run, "slimjobs status", print_token])).splitlines()
-        assert "Succeeded" in "".join(output)
+        assert " succeeded" in "".join(output)
         assert "nothing needs attention" in output
 
         page = browser.new_page()
@@ -48,7 +48,7 @@ def test_first_run_by_the_notes(nodes, terminal):
         expect(page.get_by_role("main")).to_contain_text("greet", timeout=1000 * SECONDS)
 
 
-def test_five_commands_at_once_leave_the_node_running(nodes, terminal):
+def test_five_commands_at_once_leave_the_node_running(nodes, terminal, record_property):
     nodes.until_ready(3)
     first, second = (f"kubectl -n {nodes.namespace} exec slimfaas-{ordinal} --" for ordinal in (0, 1))
     terminal.run(f"{second} slimjobs queue pause greet")
@@ -60,7 +60,8 @@ def test_five_commands_at_once_leave_the_node_running(nodes, terminal):
             return terminal.run(f"{second} slimjobs list greet").count("Queued") == len(commands)
 
         eventually(all_wait, "all commands wait for their runs")
-        print(terminal.run(f"{first} grep total_rss /sys/fs/cgroup/memory/memory.stat"))  # noqa: T201
+        usage = terminal.run(f"{first} cat /sys/fs/cgroup/memory/memory.stat")
+        record_property("MiB with the commands", int(re.findall(r"total_rss (\d+)", usage)[0]) >> 20)
         terminal.run(f"{second} slimjobs queue resume greet")
         for command in commands:
             output, _ = command.communicate(timeout=SECONDS)

@@ -78,7 +78,8 @@ def test_remedy_for_data_on_no_volume_keeps_the_data(nodes, kubeconfig, tmp_path
     nodes.until_ready(1)
     status = terminal.run(f"{in_pod} slimjobs status", exit_code=1)
     assert "is on no volume" in status
-    assert_runs_job(nodes)
+    run = assert_runs_job(nodes)
+    terminal.run(f"{kubectl} delete job fibonacci-slimfaas-job-{run}")  # the next node would report it as left behind
 
     apply_remedy(nodes, objects, status)
     assert "nothing needs attention" in terminal.run(f"{in_pod} slimjobs status")

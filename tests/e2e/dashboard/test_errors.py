@@ -96,7 +96,8 @@ def test_viewer_learns_nothing_about_hidden_runs_and_is_not_told_that_there_are_
     expect(errors_in(page)).to_have_text([ERRORS[job]])
     page.evaluate("location.hash = '#runs?q=absent'")
     advice = "" if viewer else " Sign in to see more."
-    expect(card(page, "Results")).to_have_text(f"No runs match, as far as you may see.{advice}")
+    scope = "The search looks in arguments and parameters, not in the names of jobs, errors or output."
+    expect(card(page, "Results")).to_have_text(f"No runs match, as far as you may see.{advice} {scope}")
 
     texts = []
     for run in (runs_of(served, "silent")[0]["Id"], MISSING):

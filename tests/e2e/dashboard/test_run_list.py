@@ -164,7 +164,9 @@ def test_parameter_fits_its_field(page, served):
 
 
 def test_line_does_not_break_inside_an_option(page, served, runs):
-    visit(page, f"{served.url}/#/bill/{runs[ACME]}")
+    fault = {"Kind": "WorkLate", "Severity": "Fault", "Job": "bill", "Text": "late", "Subject": "", "Nodes": []}
+    remedy = "slimjobs schedule make-up bill --from 2026-03-01 --to 2026-03-04"
+    page.route("**/attention*", lambda route: route.fulfill(json=[fault | {"Remedy": remedy, "Timestamp": 0}]))
     page.set_viewport_size(NARROW)
     lines_of_option = """(code) => Array.from({ length: 30 }, (_, extra) => {
         Object.assign(code.style, { display: "block", width: `${11 + extra}ch` });
@@ -175,6 +177,9 @@ def test_line_does_not_break_inside_an_option(page, served, runs):
         range.setEnd(texts.currentNode, at + 4);
         return range.getClientRects().length;
     })"""
+    visit(page, served.url)
+    assert set(card(page, "Needs attention").locator("li .quiet").evaluate(lines_of_option)) == {1}
+    visit(page, f"{served.url}/#/bill/{runs[ACME]}")
     for code in (card(page, "Definition").locator("code").first, fact(page, "Arguments").locator("code")):
         assert set(code.evaluate(lines_of_option)) == {1}
     expect(fact(page, "Arguments")).to_have_text("'a b' --to 2026-03-01")

@@ -3,6 +3,7 @@
 import { h } from "../lib/dom.js";
 import { identify, service } from "../lib/service.js";
 import { storeToken } from "../lib/token.js";
+import { wholeWords } from "../parts/widgets.js";
 import { field, fieldError, input, openDialog } from "./dialog.js";
 
 const SERVICE_ACCOUNT_COMMAND = "kubectl create token NAME --audience slimfaas";
@@ -32,7 +33,7 @@ export function openSignIn() {
       service.caller.TokenKinds.includes("Named") && "Your token from the service's access token file. ",
       service.caller.TokenKinds.includes("ServiceAccount") && [
         "For a service account: ",
-        h("code", null, SERVICE_ACCOUNT_COMMAND),
+        h("code", null, wholeWords(SERVICE_ACCOUNT_COMMAND)),
       ],
     ]),
     h(

@@ -11,6 +11,7 @@ FAULT: Final = "core/machine/attention/blocked_runs.py"
 TIMES: Final = "core/supervisor/obstacle_times.py"
 ADVICE: Final = "core/machine/attention/outdated_runs.py"
 TESTS: Final = "core/machine/test_blocked_runs.py"
+CORRECTIONS: Final = "core/machine/test_corrections.py"
 ADVICE_TESTS: Final = "core/machine/test_outdated_runs.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -47,14 +48,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         FAULT,
         "= 900_000",
         "= 890_000",
-        ("core/machine/test_corrections.py",),
+        (f"{CORRECTIONS}::test_run_without_room_for_its_old_requests_is_a_notice_and_after_15_minutes_a_fault",),
     ),
     Mutant(
         "deployment-raises-a-fault",
         FAULT,
         "corrections.needs",
         "corrections.everything",
-        ("core/machine/test_corrections.py::test_other_change_raises_nothing",),
+        (f"{CORRECTIONS}::test_other_change_raises_nothing",),
     ),
     Mutant(
         "throttled-mount-needs-a-repetition",

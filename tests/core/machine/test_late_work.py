@@ -126,7 +126,7 @@ def test_hung_run_that_holds_a_pool_makes_the_waiting_job_late():
     holder = run_id_text(scene.trigger())
     scene.wait(27 * HOUR)
     assert scene.faults() == [*LATE, ("WorkLate", "report")]
-    assert f"pool 'db' are held. Run dump/{holder} has been running" in scene.entries()[1].text
+    assert f"pool 'db' is held. Run dump/{holder} has been running" in scene.entries()[1].text
     (entry,) = scene.entries(reader_of("report"))
     assert entry.text.endswith("is queued. The pool 'db' has no free slot")
     assert holder not in entry.remedy

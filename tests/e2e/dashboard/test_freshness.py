@@ -27,6 +27,11 @@ RECORD_ALL_CLEAR = f"""() => {{
   const check = () => (window.gaveAllClear ||= document.body.textContent.includes("{ALL_CLEAR}"));
   new MutationObserver(check).observe(document.body, {{ subtree: true, childList: true, characterData: true }});
 }}"""
+SLEEP_AND_HOLD_READS = """() => {
+  const [realFetch, realNow] = [fetch, Date.now];
+  window.fetch = (url, options) => (url.startsWith("attention") ? new Promise(() => {}) : realFetch(url, options));
+  Date.now = () => realNow() + 3_600_000;
+}"""
 STOP_CLOCK = "() => { const at = performance.now(); performance.now = () => at; window.setTimeout = () => 0 }"
 
 
@@ -81,6 +86,13 @@ def test_return_to_the_overview_shows_no_old_all_clear(page, service, absence):
         page.go_back()
     expect(card(page, "Needs attention")).to_contain_text("dump failed")
     assert not page.evaluate("gaveAllClear")
+
+
+def test_computer_that_wakes_up_shows_no_old_all_clear(page, service):
+    visit_at_its_time(page, service)
+    expect(page.locator(".page-header")).to_contain_text(ALL_CLEAR)
+    page.evaluate(SLEEP_AND_HOLD_READS)
+    expect(page.locator(".page-header")).to_contain_text("Loading…")
 
 
 @pytest.mark.usefixtures("failing_requests")

@@ -158,7 +158,7 @@ def test_items_and_groups_count_towards_the_limits():
     assert "queued for 'fib'" in GroupLog(replace(FIB, max_queued_jobs=3)).decide(4).detail
     log = GroupLog(groups=1)
     log.group(1)
-    assert "groups are unfinished" in log.decide(1).detail
+    assert "1 group is unfinished" in log.decide(1).detail
     assert isinstance(log.trigger("fib"), Decision)
 
 

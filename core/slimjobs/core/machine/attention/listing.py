@@ -27,6 +27,7 @@ from slimjobs.core.machine.stepping import UNLIMITED, StepBudget, Steps, at_once
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.plural import plural
 from slimjobs.projections.state import State
 from slimjobs.projections.work.queries import owing_schedules
 from slimjobs.projections.work.unmet import Cause
@@ -34,12 +35,12 @@ from slimjobs.projections.work.unmet import Cause
 MAX_LISTED: Final = 100
 """Thousands of schedules may be paused. Beyond this many of a kind and severity, they are only counted."""
 
-_SUMMARIES: Final[dict[str, tuple[str, str]]] = {
-    AttentionKind.SCHEDULE_PAUSED: ("schedules are paused", "slimjobs schedule list"),
-    AttentionKind.SCHEDULE_SKIPPED: ("schedules were skipped", "slimjobs schedule list"),
-    AttentionKind.WORK_LATE: ("jobs are late", "resolve the listed ones first"),
+_SUMMARIES: Final[dict[str, tuple[str, str, str]]] = {
+    AttentionKind.SCHEDULE_PAUSED: ("schedule is paused", "schedules are paused", "slimjobs schedule list"),
+    AttentionKind.SCHEDULE_SKIPPED: ("schedule was skipped", "schedules were skipped", "slimjobs schedule list"),
+    AttentionKind.WORK_LATE: ("job is late", "jobs are late", "resolve the listed ones first"),
 }
-"""The kinds to which `MAX_LISTED` applies, with the text and the remedy of the entry that counts the rest."""
+"""The kinds to which `MAX_LISTED` applies, with the two texts and the remedy of the entry that counts the rest."""
 
 _T = TypeVar("_T")
 
@@ -155,9 +156,10 @@ def _capped(items: Iterable[AttentionItem | None]) -> Steps[list[AttentionEntry]
     for (kind, is_fault), selection in selections.items():
         entries += selection.entries()
         if (unlisted := selection.total - MAX_LISTED) > 0:
-            text, remedy = _SUMMARIES[kind]
+            one, several, remedy = _SUMMARIES[kind]
+            text = f"{unlisted} more {plural(unlisted, one, several)}"
             severity = AttentionSeverity.FAULT if is_fault else AttentionSeverity.NOTICE
-            entries.append(AttentionEntry(kind, severity, f"{unlisted} more {text}", remedy, similar_count=unlisted))
+            entries.append(AttentionEntry(kind, severity, text, remedy, similar_count=unlisted))
     return entries
 
 

@@ -17,7 +17,8 @@ from slimjobs.projections.state import State
 
 def exposed_secret_problems(state: State) -> Iterator[Problem]:
     """One problem for each of the first such schedules, and one with the number of the others."""
-    return capped(_find_problems(state), "schedules set variables that can make a job give its secret away")
+    what = "variables that can make a job give its secret away"
+    return capped(_find_problems(state), f"schedule sets {what}", f"schedules set {what}")
 
 
 def _find_problems(state: State) -> Iterator[Problem]:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.eventlog.plural import plural
 
 LISTED_PER_KIND: Final = 20
 """Callers can create thousands of schedules and names of dependencies, so each kind of problem is capped."""
@@ -36,7 +37,7 @@ class Problem(msgspec.Struct, frozen=True, gc=False):
     """Likewise, the number of its job's schedules that are invalid."""
 
 
-def capped(entries: Iterable[Problem], summary: str) -> Iterator[Problem]:
+def capped(entries: Iterable[Problem], singular: str, summary: str) -> Iterator[Problem]:
     """The first `LISTED_PER_KIND` problems, and one summary of the rest, such as "3 more queues are full"."""
     problems = (list(same) for _, same in groupby(entries, lambda each: each.text))
     for same in islice(problems, LISTED_PER_KIND):
@@ -50,7 +51,7 @@ def capped(entries: Iterable[Problem], summary: str) -> Iterator[Problem]:
     # Problems without a subject share its name, so they are one fault for webhooks.
     for each in first_of_job.values():
         subject = each.subject or summary
-        yield replace(each, text=f"{count} more {summary}", name=subject, subject=subject)
+        yield replace(each, text=f"{count} more {plural(count, singular, summary)}", name=subject, subject=subject)
 
 
 def released_problems(entries: Iterable[Problem]) -> Iterator[AttentionEntry]:

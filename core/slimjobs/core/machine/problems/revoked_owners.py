@@ -10,6 +10,7 @@ from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.eventlog.events.roles import is_token_name
 from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.plural import plural
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
@@ -34,5 +35,7 @@ def revoked_owner_problems(state: State, token_names: Collection[str]) -> Iterat
             name=name,
         )
     if len(by_name) > MAX_NAMES:
-        text = f"{len(by_name) - MAX_NAMES} more tokens that no longer exist have schedules"
+        more = len(by_name) - MAX_NAMES
+        tokens = plural(more, "token that no longer exists has", "tokens that no longer exist have")
+        text = f"{more} more {tokens} schedules"
         yield Problem(text, ProblemKind.MORE_OWNERS_REVOKED)

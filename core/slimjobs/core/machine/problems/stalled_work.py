@@ -65,11 +65,11 @@ class StallFinder:
     def problems(self, state: State) -> Iterator[Problem]:
         """The problems besides `overdue_problems`, one sentence each."""
         yield from self._schedule_problems(state)
-        yield from capped(self._queue_problems(state), "queues are full")
-        yield from capped(self._dependency_problems(state), "dependencies are not ready")
+        yield from capped(self._queue_problems(state), "queue is full", "queues are full")
+        yield from capped(self._dependency_problems(state), "dependency is not ready", "dependencies are not ready")
         yield from self._void_pauses(state)
         yield from lost_restrictions(state, self._now_ms)
-        yield from capped(self._deadlocked_groups(state), "groups wait for each other")
+        yield from capped(self._deadlocked_groups(state), "group waits for another", "groups wait for each other")
         yield from self._follow_up_problems(state)
 
     def _queue_problems(self, state: State) -> Iterator[Problem]:

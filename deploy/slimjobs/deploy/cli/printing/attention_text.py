@@ -12,14 +12,15 @@ from typing import Final, NamedTuple
 
 from slimjobs.client import AttentionItem
 from slimjobs.core.attention import AttentionKind
+from slimjobs.eventlog.plural import plural
 
 MAX_UNFOLDED: Final = 3
 
-_MANY: Final[Mapping[str, str]] = {
-    AttentionKind.SCHEDULE_SKIPPED: "schedules were skipped",
-    AttentionKind.SCHEDULE_PAUSED: "schedules are paused",
+_MANY: Final[Mapping[str, tuple[str, str]]] = {
+    AttentionKind.SCHEDULE_SKIPPED: ("schedule was skipped", "schedules were skipped"),
+    AttentionKind.SCHEDULE_PAUSED: ("schedule is paused", "schedules are paused"),
 }
-_STALLED: Final = "schedules do not fire"
+_STALLED: Final = ("schedule does not fire", "schedules do not fire")
 
 
 class Folded(NamedTuple):
@@ -49,7 +50,7 @@ def fold(entries: Sequence[AttentionItem]) -> Iterator[Folded]:
         elif entry.job is None and entry.similar_count and entry.kind in _MANY:
             unlisted = entry.similar_count - counted[entry.kind, entry.severity]
             if unlisted > 0:
-                yield Folded(AttentionItem({**entry.raw, "Text": f"{unlisted:,} more {_MANY[entry.kind]}"}))
+                yield Folded(_counting(entry, unlisted, _MANY[entry.kind]))
         else:
             yield Folded(entry)
 
@@ -66,7 +67,11 @@ def _with_few_stalled_schedules(entries: Sequence[AttentionItem]) -> Iterator[At
         if seen <= MAX_UNFOLDED:
             yield entry
         elif seen == MAX_UNFOLDED + 1:
-            yield AttentionItem({**entry.raw, "Text": f"{entry.similar_count - MAX_UNFOLDED:,} more {_STALLED}"})
+            yield _counting(entry, entry.similar_count - MAX_UNFOLDED, _STALLED)
+
+
+def _counting(entry: AttentionItem, more: int, forms: tuple[str, str]) -> AttentionItem:
+    return AttentionItem({**entry.raw, "Text": f"{more:,} more {plural(more, *forms)}"})
 
 
 def _is_stalled_schedule(entry: AttentionItem) -> bool:
@@ -96,6 +101,5 @@ def size_notes(faults: Sequence[AttentionItem]) -> list[str]:
 
 
 def _many(entry: AttentionItem, total: int) -> str:
-    if _is_stalled_schedule(entry):
-        return f"{total:,} {_STALLED}"
-    return f"{total:,} {_MANY.get(entry.kind, f'entries of the kind {entry.kind}')}"
+    forms = _STALLED if _is_stalled_schedule(entry) else _MANY.get(entry.kind)
+    return f"{total:,} {plural(total, *forms) if forms else f'entries of the kind {entry.kind}'}"

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.json.tree import printable
+from slimjobs.eventlog.plural import plural
 from slimjobs.http.routes.parameters import MAX_UNKNOWN
 
 
@@ -24,5 +25,6 @@ def query_warnings(
             hint = did_you_mean(name, known)
         warnings.append(f"the query parameter '{printable(name)}' was ignored{hint}")
     if len(unknown) > MAX_UNKNOWN:
-        warnings.append(f"{len(unknown) - MAX_UNKNOWN} further query parameters were ignored")
+        more = len(unknown) - MAX_UNKNOWN
+        warnings.append(f"{more} further query {plural(more, 'parameter was', 'parameters were')} ignored")
     return tuple(warnings)

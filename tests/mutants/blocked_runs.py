@@ -81,7 +81,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "stranger-blocks-a-job",
         TIMES,
-        "not _may_be_strangers_doing(state, active, obstacle.kind)",
+        "not may_be_strangers_doing(state, active, obstacle.kind)",
         "True",
         (f"{TESTS}::test_overrides_of_an_external_caller_cause_no_fault",),
     ),

@@ -117,6 +117,18 @@ def test_fault_of_four_missing_volumes_needs_no_further_events():
     assert scene.entries() == ()
 
 
+@pytest.mark.parametrize(("is_repeated", "faults"), [(False, []), (True, [BLOCKED])])
+def test_four_late_volumes_count_beside_a_busy_disk_only_if_they_are_reported_again(is_repeated, faults):
+    scene = PodScene()
+    run = scene.warn(scene.trigger(), "FailedAttachVolume", "Multi-Attach error")
+    assert not any(fail_mounts(scene, run, MOUNT_PAUSES[:5], volumes=4))
+    assert_silent(scene, 6 * MINUTE)
+    if is_repeated:
+        assert not any(fail_mounts(scene, run, ()))
+    scene.wait(MINUTE)
+    assert scene.faults() == faults
+
+
 def test_large_image_after_four_late_volumes_is_silent():
     scene = PodScene()
     run = scene.trigger()

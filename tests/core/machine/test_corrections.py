@@ -5,7 +5,7 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources
+from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, Visibility
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.core.machine.support.alert_scene import summaries
 from tests.core.machine.support.pod_scene import NO_IMAGE, NO_MACHINE, NO_ROOM, PULLING, PodScene
@@ -28,18 +28,19 @@ DEPLOYMENT = {
 }
 
 
-def corrected(status, changes, **trigger):
+def corrected(status, changes, after=0, job=WRONG, **trigger):
     """A scene in which the job has changed while one run waits in its slot, and another in the queue."""
-    scene = PodScene(jobs={"dump": WRONG})
+    scene = PodScene(jobs={"dump": job})
     holder, queued = scene.show(scene.trigger(**trigger), status), scene.trigger()
-    scene.jobs["dump"] = replace(WRONG, **changes)
+    scene.wait(after)
+    scene.jobs["dump"] = replace(job, **changes)
     scene.declare(scene.schedules)
     return scene, f"for run in {run_id_text(queued)} {run_id_text(holder)}; do slimjobs cancel"
 
 
 @pytest.mark.parametrize("status", [NO_MACHINE, NO_ROOM], ids=["machine", "quota"])
 def test_run_without_room_for_its_old_requests_is_a_notice_and_after_15_minutes_a_fault(status):
-    scene, commands = corrected(status, SMALLER)
+    scene, commands = corrected(status, SMALLER, after=20 * MINUTE)
     assert scene.wait(15 * MINUTE - 5) == []
     [notice] = scene.entries()
     assert (notice.kind, notice.is_fault) == ("RunBlocked", False)
@@ -60,6 +61,7 @@ def test_run_without_room_for_its_old_requests_is_a_notice_and_after_15_minutes_
     "changes",
     [
         with_pod(nodeSelector={"disk": "ssd"}),
+        with_pod(volumes=None, containers=[{"resources": {"requests": {"cpu": "1"}, "limits": None}}]),
         with_pod(tolerations=[{"key": "gpu"}]),
         with_pod(initContainers=[{"resources": {"limits": {"cpu": "1"}}}]),
         with_pod(volumes=[{"name": "a", "persistentVolumeClaim": {"claimName": "b"}}]),
@@ -72,12 +74,24 @@ def test_other_placement_gets_the_remedy(changes):
 
 @pytest.mark.parametrize(
     ("status", "changes"),
-    [(NO_MACHINE, DEPLOYMENT), (NO_MACHINE, with_pod(volumes=7)), (PULLING, SMALLER)],
-    ids=["deployment", "invalid", "placed"],
+    [
+        (NO_MACHINE, DEPLOYMENT),
+        (NO_MACHINE, {"resources": Resources(requests={"memory": "512Gi"}, limits={"memory": "1Ti"})}),
+        (NO_MACHINE, with_pod(volumes=7)),
+        (PULLING, SMALLER),
+    ],
+    ids=["deployment", "limit", "invalid", "placed"],
 )
 def test_other_change_raises_nothing(status, changes):
-    scene, _ = corrected(status, changes, overrides=Overrides(resources=Resources(requests={"memory": "1Gi"})))
+    private = replace(WRONG, visibility=Visibility.PRIVATE)
+    scene, _ = corrected(status, changes, job=private, overrides=Overrides(**SMALLER))
     assert scene.wait(20 * MINUTE) == []
+    assert scene.entries() == ()
+
+
+def test_requests_of_an_external_caller_raise_nothing():
+    public = replace(WRONG, visibility=Visibility.PUBLIC, allowed_overrides=("Resources",))
+    scene, _ = corrected(NO_MACHINE, SMALLER, job=public, overrides=Overrides(**SMALLER), internal=False)
     assert scene.entries() == ()
 
 

@@ -26,6 +26,13 @@ from slimjobs.projections.state import Run, State
 MAX_GAP_MS: Final = 60_000
 """An obstacle that returns within this time has not been removed. A pod may take 30 s to give way to the next."""
 
+_RESOURCES_MAY_CAUSE: Final = (
+    ObstacleKind.LIMIT_RANGE,
+    ObstacleKind.MISSING_RESOURCES,
+    ObstacleKind.QUOTA,
+    ObstacleKind.NO_ROOM,
+    ObstacleKind.SANDBOX,  # it fails with too little memory
+)
 _ANY_INPUT_MAY_CAUSE: Final = ObstacleKind.POLICY, ObstacleKind.REFUSED, ObstacleKind.SETUP
 
 
@@ -71,7 +78,7 @@ class ObstacleTimes:
             if known is not None and known.is_recent(now_ms):
                 self._note_end(known, now_ms)
         elif observed is not None and (obstacle := observed.obstacle) and obstacle.kind is not ObstacleKind.NO_ROOM:
-            if not _may_be_strangers_doing(state, active, obstacle.kind):
+            if not may_be_strangers_doing(state, active, obstacle.kind):
                 self._by_run[run] = self._timed(state, active, obstacle, known, now_ms)
         elif known is not None:  # a pod also loses its reason when it is deleted at its deadline
             self._by_run[run] = known._replace(gone_at=min(known.gone_at or now_ms, now_ms))
@@ -110,7 +117,7 @@ def _is_reported(state: State, job: str) -> bool:
     return any(each.job == job and each.kind == AttentionKind.RUN_BLOCKED and each.awaits_end for each in faults)
 
 
-def _may_be_strangers_doing(state: State, run: Run, kind: ObstacleKind) -> bool:
+def may_be_strangers_doing(state: State, run: Run, kind: ObstacleKind) -> bool:
     """Whether an external caller may have chosen an input of the run that can cause such an obstacle."""
     if run.run not in state.inputs or not _may_be_external(state, run):
         return False
@@ -118,8 +125,8 @@ def _may_be_strangers_doing(state: State, run: Run, kind: ObstacleKind) -> bool:
     match kind:
         case ObstacleKind.SECRET | ObstacleKind.CONFIG_MAP:
             return any(reference_of(variable) for each in inputs for variable in each.environments or ())
-        case ObstacleKind.LIMIT_RANGE | ObstacleKind.MISSING_RESOURCES | ObstacleKind.QUOTA | ObstacleKind.SANDBOX:
-            return any(each.resources is not None for each in inputs)  # a sandbox fails with too little memory
+        case _ if kind in _RESOURCES_MAY_CAUSE:
+            return any(each.resources is not None for each in inputs)
         case ObstacleKind.ROOT_USER:
             return any(each.image for each in inputs)
         case _:

@@ -22,6 +22,7 @@ from slimjobs.core.supervisor.job_cache import JobCache
 from slimjobs.core.supervisor.obstacle_times import ObstacleTimes
 from slimjobs.core.supervisor.output_reads import OutputReads
 from slimjobs.core.supervisor.plan import Step, is_other_object, plan, pod_to_start
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import OutputKept, RunId
 from slimjobs.eventlog.raft.splitmix import SplitMix64
@@ -100,6 +101,8 @@ class Supervisor:
         self._stores_output = stores_output
         self.cache = JobCache()
         self.obstacles = ObstacleTimes()
+        self.declared_at: dict[str, int] = {}
+        """When each definition last changed (Unix ms), if this node has read that record since its start."""
         self.foreign = ForeignJobs(installation)
         self.output_reads = OutputReads()
         self.held_back: Mapping[RunId, Why] = {}
@@ -123,6 +126,11 @@ class Supervisor:
             if (progress := self._progress.get(run)) is not None:
                 progress.failures, progress.retry_at_ns = 0, 0
                 self._failing.pop(run, None)
+        for event in record.events:
+            if type(event) is DefinitionDeclared:
+                self.declared_at[event.name] = record.at
+            elif type(event) is DefinitionRemoved:
+                self.declared_at.pop(event.name, None)
         if type(kept := record.events[0]) is OutputKept:  # always alone in its record
             self.output_reads.finish(kept.run, kept.attempt)
             self._note_change(kept.run)

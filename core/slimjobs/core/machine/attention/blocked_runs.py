@@ -22,7 +22,7 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.core.ports import ObstacleKind
 from slimjobs.core.redaction import redacted
-from slimjobs.core.supervisor.obstacle_times import BlockedRun
+from slimjobs.core.supervisor.obstacle_times import BlockedRun, may_be_strangers_doing
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
@@ -54,8 +54,8 @@ _WORDS: Final = {
     ObstacleKind.SECURITY_CONSTRAINT: "no security context constraint allows its pod",
     ObstacleKind.ATTACHMENT: "a volume is not attached or mounted",
     ObstacleKind.SANDBOX: "its pod gets no sandbox",
-    ObstacleKind.WEBHOOK: "an admission webhook does not respond",
-    ObstacleKind.NO_ROOM: "no machine or quota has room for its old Resources or placement",
+    ObstacleKind.WEBHOOK: "an admission webhook or the API server does not respond",
+    ObstacleKind.NO_ROOM: "no machine or quota has room for its old requests or placement",
 }
 
 
@@ -101,8 +101,12 @@ class BlockedRuns:
         for run in state.active.values():
             observed = None if run.attempt or run.stop else self._supervisor.cache.get(run.run).job
             obstacle = None if observed is None else observed.obstacle
-            if obstacle and obstacle.kind is ObstacleKind.NO_ROOM and has_old_needs(run.job, run.definition):
-                yield BlockedRun(run.run, run.job, obstacle, run.admitted_at, run.admitted_at, None)
+            if obstacle is None or obstacle.kind is not ObstacleKind.NO_ROOM:
+                continue
+            if has_old_needs(run.job, run.definition) and not may_be_strangers_doing(state, run, obstacle.kind):
+                names = run.job, state.versions[run.definition].name
+                changed_at = max(self._supervisor.declared_at.get(name, 0) for name in names)
+                yield BlockedRun(run.run, run.job, obstacle, max(run.admitted_at, changed_at), run.admitted_at, None)
 
     def _is_fault(self, blocked: BlockedRun, now_ms: int) -> bool:
         """While the watch is down, the run may have started unnoticed. The watch is then a problem of its own."""

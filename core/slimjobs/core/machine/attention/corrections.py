@@ -11,13 +11,18 @@ from typing import TypeVar
 
 import msgspec
 
-from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.definitions import Definition, Resources
 from slimjobs.projections.state import State
+
+
+class _Resources(msgspec.Struct):
+    requests: dict[str, object] | None = None
+    limits: dict[str, object] | None = None
 
 
 class _Container(msgspec.Struct):
     image: object = None
-    resources: object = None
+    resources: _Resources | None = None
 
 
 class _Volume(msgspec.Struct, rename="camel"):
@@ -39,10 +44,14 @@ class _Placement(msgspec.Struct, rename="camel"):
 
 
 class _Parts(msgspec.Struct, rename="camel"):
-    containers: tuple[_Container, ...] = ()
-    init_containers: tuple[_Container, ...] = ()
-    volumes: tuple[_Volume, ...] = ()
+    containers: tuple[_Container, ...] | None = None
+    init_containers: tuple[_Container, ...] | None = None
+    volumes: tuple[_Volume, ...] | None = None
     image_pull_secrets: object = None
+
+    @property
+    def all_containers(self) -> tuple[_Container, ...]:
+        return *(self.containers or ()), *(self.init_containers or ())
 
 
 _Spec = TypeVar("_Spec", _Placement, _Parts)
@@ -67,16 +76,22 @@ def everything(definition: Definition) -> object:
 def images(definition: Definition) -> object:
     """What decides whether its images can be pulled."""
     parts = _pod_spec(definition, _Parts)
-    others = [each.image for each in (*parts.containers, *parts.init_containers) if each.image]
+    others = [each.image for each in parts.all_containers if each.image]
     return definition.image, others, parts.image_pull_secrets
 
 
 def needs(definition: Definition) -> object:
     """What decides whether its pod finds a machine, and room in a quota."""
     parts = _pod_spec(definition, _Parts)
-    others = [each.resources for each in (*parts.containers, *parts.init_containers) if each.resources]
-    disks = [each for each in parts.volumes if each != _Volume()]
-    return definition.resources, others, disks, _pod_spec(definition, _Placement)
+    resources = definition.resources, *(each.resources for each in parts.all_containers)
+    requests = [_requests(each) for each in resources if each is not None]
+    disks = [each for each in parts.volumes or () if each != _Volume()]
+    return [each for each in requests if each], disks, _pod_spec(definition, _Placement)
+
+
+def _requests(resources: Resources | _Resources) -> dict[str, object]:
+    """A limit stands for a request that is left out."""
+    return {**(resources.limits or {}), **(resources.requests or {})}
 
 
 def _pod_spec(definition: Definition, fields: type[_Spec]) -> _Spec:

@@ -321,6 +321,9 @@ class Container(msgspec.Struct, frozen=True, rename="camel"):
     restart_policy: str = ""
 
 
+DEFAULT_SCHEDULER: Final = "default-scheduler"
+
+
 class PodSpec(msgspec.Struct, frozen=True, rename="camel"):
     """The specification of a pod. Its status may list the containers in another order."""
 
@@ -328,6 +331,7 @@ class PodSpec(msgspec.Struct, frozen=True, rename="camel"):
     init_containers: tuple[Container, ...] = ()
     restart_policy: str = "Never"
     node_name: str = ""
+    scheduler_name: str = DEFAULT_SCHEDULER
     scheduling_gates: tuple[SchedulingGate, ...] = ()
 
     @property

@@ -49,7 +49,7 @@ def cache_with(*pods):
         ("couldn't find key k in ConfigMap x/has", "ConfigMap"),
         ('MountVolume.SetUp failed for volume "v" : hostPath type check failed: /a is not a directory', "HostPath"),
         ('container has runAsNonRoot and image will run as root (pod: "p", container: c)', "RootUser"),
-        ("failed to sync secret cache: timed out waiting for the condition", "Setup"),
+        ("the moon is full", "Setup"),
     ],
 )
 def test_text_chooses_the_kind_of_a_pods_obstacle(message, kind):
@@ -63,6 +63,8 @@ def test_text_chooses_the_kind_of_a_pods_obstacle(message, kind):
         ("Unable to attach or mount volumes: unmounted volumes=[secret]", "Attachment"),
         ('Unable to attach or mount volumes: persistentvolumeclaims "a" not found', "Claim"),
         ("MountVolume.MountDevice failed: driver name a not found in the list of registered CSI drivers", "Attachment"),
+        ('MountVolume.SetUp failed for volume "a" : object "x"/"kube-root-ca.crt" not registered', "Attachment"),
+        ("failed to sync secret cache: timed out waiting for the condition", "Attachment"),
         ("volume uses the ReadWriteOncePod access mode and is already in use by another pod", "Attachment"),
     ],
 )
@@ -91,6 +93,8 @@ QUOTA = "exceeded quota: q, requested: pods=1,requests.memory={}, used: pods=9,r
         (QUOTA.format("1", "pods=many"), "NoRoom"),
         ('pods "x" is forbidden: status unknown for quota: team, resources: pods', "NoRoom"),
         ('Internal error occurred: failed calling webhook "a": context deadline exceeded', "Webhook"),
+        ('Operation cannot be fulfilled on resourcequotas "team": the object has been modified', "NoRoom"),
+        ("etcdserver: request timed out", "Webhook"),
         ("unable to validate against any security context constraint: [provider restricted-v2]", "SecurityConstraint"),
         ('pods "x" is forbidden: insufficient quota to consume: requests.cpu', "Refused"),
     ],
@@ -123,6 +127,16 @@ def test_old_warnings_hold_if_the_kubelet_could_not_repeat_them():
     changes = [cache.on_setup_event(each, ms(16), ms(300)) for each in warnings]
     assert changes[:3] == [None] * 3
     assert changes[3].job.obstacle.expires_at_ms is None
+
+
+@pytest.mark.parametrize(
+    ("spec", "kind"),
+    [({"schedulerName": "typo"}, "NoRoom"), ({"schedulerName": "a", "nodeName": "b"}, None), ({}, None)],
+)
+def test_pod_that_another_scheduler_has_not_placed_waits_for_room(spec, kind):
+    written = pod_json()
+    written["spec"] |= spec
+    assert kind_of(cache_with(summarize_pod(msgspec.convert(written, PodObject))).listed().jobs[0]) == kind
 
 
 def test_lifted_gate_is_no_reason_to_wait():

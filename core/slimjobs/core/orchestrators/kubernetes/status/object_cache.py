@@ -121,6 +121,7 @@ class ObjectCache:
         self._attempt_starts = attempt_starts
         self._live: dict[str, _LiveObject] = {}
         self._ended: dict[str, ObservedJob] = {}
+        self._setting_up: dict[str, str] = {}
         self._is_listed = False
 
     @property
@@ -173,6 +174,7 @@ class ObjectCache:
     def replace_pods(self, pods: Iterable[PodSummary], now_ms: int) -> None:
         """Apply a complete list of pods."""
         self._is_listed = False
+        self._setting_up.clear()
         listed_uids: set[str] = set()
         for pod in pods:
             listed_uids.add(pod.uid)
@@ -235,8 +237,11 @@ class ObjectCache:
     def put_pod(self, pod: PodSummary) -> Update:
         """A pod appeared or changed."""
         uid = pod.owner.uid
+        self._setting_up.pop(pod.uid, None)
         if uid in self._ended:
             return None
+        if not (pod.terminated or pod.is_set_up):
+            self._setting_up[pod.uid] = uid
         live = self._live.setdefault(uid, _LiveObject())
         before = live.pods.get(pod.uid)
         if before is None or (before.terminated, before.is_set_up) != (pod.terminated, pod.is_set_up):
@@ -273,10 +278,8 @@ class ObjectCache:
 
     def setting_up(self, pod: str) -> str | None:
         """The uid of the object that has the pod with this uid, if that pod may still lack a volume or its sandbox."""
-        for uid, live in self._live.items():
-            if pod in live.pods:
-                return None if live.pods[pod].terminated or live.pods[pod].is_set_up else uid
-        return None
+        uid = self._setting_up.get(pod)
+        return uid if uid in self._live else None
 
     def on_setup_event(self, event: WarningEvent, at_ms: int, now_ms: int) -> Changed | None:
         """A pod's volume or sandbox is not set up, or its image is being pulled."""

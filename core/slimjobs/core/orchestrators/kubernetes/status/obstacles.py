@@ -45,14 +45,16 @@ _NOT_MOUNTED: Final[_Patterns] = {
     **_NOT_SET_UP,
     ObstacleKind.ATTACHMENT: (  # the volume is busy, slow or new, or so is its driver
         r"Unable to attach or mount volumes|WaitForAttach|in use|already mounted|code = (?:Aborted|DeadlineExceeded)"
-        r"|context deadline exceeded|list of registered CSI drivers"
+        r"|context deadline exceeded|list of registered CSI drivers|not registered|failed to sync \w+ cache"
     ),
 }
 
 _REFUSED: Final[_Patterns] = {  # kubernetes: plugin/pkg/admission, and the admission plugins of k8s.io/apiserver
-    ObstacleKind.NO_ROOM: r"exceeded quota|status unknown for quota",  # some quotas are enforced by webhooks
+    ObstacleKind.NO_ROOM: (  # some quotas are enforced by webhooks; pods that compete for room get conflicts
+        r"exceeded quota|status unknown for quota|cannot be fulfilled on \S*resourcequotas|quota evaluation timed out"
+    ),
     ObstacleKind.POLICY: r"""admission webhook "[^"]*" denied the request|(?i:policy) '[^']*' .*denied request""",
-    ObstacleKind.WEBHOOK: r"failed calling webhook",
+    ObstacleKind.WEBHOOK: r"failed calling webhook|etcdserver: |Timeout: |[Tt]oo many requests|deadline exceeded",
     ObstacleKind.POD_SECURITY: r"is forbidden: violates PodSecurity",
     ObstacleKind.SECURITY_CONSTRAINT: r"unable to validate against any security context constraint",
     ObstacleKind.SERVICE_ACCOUNT: r'serviceaccount "[^"]*" not found',

@@ -159,6 +159,7 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
         restarts=sum(each.restart_count for each in containers),
         is_set_up=any(each.state.running or each.state.terminated for each in containers)
         or any(each.type == "PodReadyToStartContainers" and each.status == "True" for each in pod.status.conditions),
+        awaits_other_scheduler=not pod.spec.node_name and pod.spec.scheduler_name != objects.DEFAULT_SCHEDULER,
     )
 
 
@@ -248,8 +249,12 @@ def observed(
         gates=gates,
         warning="\n".join(warnings),
         has_finished=has_finished,
-        obstacle=status.obstacle,
+        obstacle=obstacles.NO_ROOM if status is PENDING and _awaits_other_scheduler(pods) else status.obstacle,
     )
+
+
+def _awaits_other_scheduler(pods: Sequence[PodSummary]) -> bool:
+    return any(pod.awaits_other_scheduler and not pod.terminated for pod in pods)
 
 
 # The stopped pod counts as failed, so the Job's counters may also show too many pods. Then only the pod can tell.

@@ -107,6 +107,8 @@ class PodSummary(msgspec.Struct, frozen=True):
     """How often its containers were restarted, including init containers and sidecars."""
     is_set_up: bool = False
     """It is known to have its volumes and its sandbox."""
+    awaits_other_scheduler: bool = False
+    """It has no machine yet, and names a scheduler that may not exist. Nothing would report that."""
 
     @property
     def has_finished(self) -> bool:

@@ -48,13 +48,15 @@ class WaitEvents:
     def __init__(self) -> None:
         self._waits: dict[ObstacleKind, tuple[PhaseStatus, Obstacle]] = {}
         """The latest event of each kind."""
+        self._doubtful: set[ObstacleKind] = set()
+        """The failed mounts that were throttled in their first minute. They may be over, so other waits come first."""
         self._counts: dict[str, int] = {}
         """How often each event was sent, by its name."""
 
     @property
     def status(self) -> PhaseStatus | None:
         """The most serious wait. A volume that is only busy does not hide a missing Secret."""
-        kind = min(self._waits, key=lambda each: each.often_passes, default=None)
+        kind = min(self._waits, key=lambda each: (each in self._doubtful, each.often_passes), default=None)
         if kind is None:
             return None
         status, obstacle = self._waits[kind]
@@ -76,7 +78,7 @@ class WaitEvents:
         if event.reason == PULLING:
             self._waits = {}
             return
-        if not self._is_throttled:
+        if not self._is_throttled and event.reason != "FailedAttachVolume":  # which a controller sends
             self._counts[event.metadata.name] = event.count
         known_kind = _KINDS[event.reason]
         kind = known_kind or obstacles.kind_of_failed_mount(event.message)
@@ -84,6 +86,9 @@ class WaitEvents:
             self._waits = {}  # the volumes are mounted first
         first_ms = ms(event.first_timestamp) or last_ms
         obstacle = Obstacle(kind, first_ms)
+        self._doubtful.discard(kind)
+        if self._is_throttled and not kind.often_passes and last_ms - first_ms < 60_000:
+            self._doubtful.add(kind)
         if not (kind.often_passes or self._is_throttled):
             # The kubelet's pauses double, so the next is as long as all before it.
             pause_ms = min(last_ms - first_ms, MAX_MOUNT_PAUSE_MS)

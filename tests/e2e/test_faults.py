@@ -355,9 +355,10 @@ def test_job_suspended_by_policy_is_reported(one: FaultWorld) -> None:
         one.cluster.until(lambda: "suspended from outside" in one.why(run), "the wait reason is shown")
 
 
-def test_suspension_during_downtime_is_noticed(one: FaultWorld) -> None:
+def test_suspension_during_downtime_is_noticed_and_costs_an_attempt(one: FaultWorld) -> None:
     run = one.add_run("long")
     one.until_status("Running", run)
+    assert one.admin.request("PATCH", one.job_path(run), {"spec": {"backoffLimit": 2}}).status == 200
 
     def unseen(suspend: bool) -> None:
         one.node.kill()
@@ -365,11 +366,12 @@ def test_suspension_during_downtime_is_noticed(one: FaultWorld) -> None:
         one.cluster.until(lambda: bool(one.pods(run)) is not suspend, "it is so")
         one.cluster.start().ready()
 
-    for _ in range(2):
+    for status in ("Running", "Running", "Failed"):
         unseen(suspend=True)
         one.until_status("Pending", run)
         unseen(suspend=False)
-        one.until_status("Running", run)
+        one.until_status(status, run)
+    assert (one.row(run) or {})["Reason"] == "BackoffLimitExceeded"
 
 
 def test_job_without_labels_keeps_its_run(one: FaultWorld) -> None:

@@ -52,15 +52,18 @@ class PatchRight:
 
     async def is_granted(self) -> bool:
         """Whether a new Job may get a gate. If not, a fault says why."""
-        if self._is_granted:
-            return True
+        if not self._is_granted:
+            await self._review_for_creation()
+        return self._is_granted
+
+    async def _review_for_creation(self) -> None:
+        error = ""
         for pause in RETRY_PAUSES_SECONDS:
             await trio.sleep(pause)
             error = await self.review()
-            if self._is_granted or self._faults:
-                return self._is_granted
+            if self._is_granted or self._faults:  # with a fault, a Job without a gate is already reported
+                return
         self._set_faults((_unanswered(error),))
-        return False
 
     async def review(self) -> str:
         """Ask once. Returns why there is no answer, and the last answer then stays in force. Otherwise it is empty."""

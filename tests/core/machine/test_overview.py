@@ -16,6 +16,7 @@ from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, schedule_id_
 from slimjobs.eventlog.utc import DAY_MS, HOUR_MS
 from slimjobs.projections.history.marks import Axis, Mark, MarkKind
 from slimjobs.projections.schedules import ledger
+from slimjobs.projections.schedules.listing import no_obstacle
 from slimjobs.projections.schedules.tables import added_schedule
 from slimjobs.projections.work.unmet import Cause, Unmet
 from tests.core.decide.support.log_builder import FIB, LogBuilder
@@ -31,7 +32,7 @@ MAX_LINES_PER_STEP = 40_000
 
 def steps(state, axis=TODAY, viewer=ADMINISTRATOR, order=JobOrder.NEXT):
     fields = {"text": "", "offset": 0, "limit": 20, "last_ends": {}, "failure_rates": {}}
-    return page_of_jobs(state, PageRequest(viewer=viewer, order=order, axis=axis, **fields))
+    return page_of_jobs(state, PageRequest(viewer=viewer, order=order, axis=axis, **fields), no_obstacle)
 
 
 def finish(reading):

@@ -18,6 +18,7 @@ PARAMETERS = {"CUSTOMER": {"Shown": True}, "SECRET": {}}
 JOBS = {
     "bill": FAILS | {"Command": ["sh", "-c", 'echo "$CUSTOMER is locked;=1+1"; exit 3'], "Parameters": PARAMETERS},
     "report": WAITS | {"Parameters": PARAMETERS},
+    "label": {"Command": ["true"], "Parameters": PARAMETERS},
     "dump": FAILS | {"Command": ["test", "-e"]},
 }
 
@@ -97,6 +98,42 @@ def test_download_of_changes_follows_a_filter_that_is_only_typed(page, served):
 def test_pasted_filter_finds_its_row(page, served, runs, label, text, found):
     search(page, served, label, text)
     expect(listed(page)).to_have_text([runs[found]])
+
+
+@pytest.mark.parametrize("value", ['"x"', "'q'", r"a\ b", "a B=c"])
+def test_parameter_that_is_typed_as_it_is_finds_its_run(page, served, value):
+    run = served.client.request("POST", "/job/label", {"Parameters": {"CUSTOMER": value}}).body["Id"]
+    search(page, served, "Parameter", f"CUSTOMER={value}")
+    expect(listed(page)).to_have_text([run])
+
+
+@pytest.mark.parametrize(
+    ("text", "values"),
+    [
+        ("CUSTOMER=18 SECRET=s", {"CUSTOMER": "18", "SECRET": "s"}),
+        ('CUSTOMER="c d"', {"CUSTOMER": "c d"}),
+        ("CUSTOMER='e f'", {"CUSTOMER": "'e f'"}),
+    ],
+)
+def test_ambiguous_parameter_offers_its_other_meaning(page, served, text, values):
+    run = served.client.request("POST", "/job/label", {"Parameters": values}).body["Id"]
+    search(page, served, "Parameter", text)
+    card(page, "Results").get_by_role("link", name="search for").click()
+    expect(listed(page)).to_have_text([run])
+
+
+@pytest.mark.parametrize(
+    ("text", "offer"),
+    [
+        ("report/ada+1@example.com:eu", "show its runs"),
+        ("report / acme", "show its runs"),
+        ("1 of 3 items", "ItemsFailed"),
+        ("1 of 1 item", "ItemsFailed"),
+    ],
+)
+def test_pasted_words_get_a_hint(page, served, text, offer):
+    search(page, served, "Arguments or id", text)
+    expect(card(page, "Results").get_by_role("link", name=offer)).to_be_visible()
 
 
 def test_pasted_input_leads_to_its_row(page, served, runs):

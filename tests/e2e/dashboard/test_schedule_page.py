@@ -1,5 +1,7 @@
 """What the pages say of a schedule that is paused, has ended, cannot run or was changed."""
 
+import csv
+import io
 import re
 from contextlib import closing
 from datetime import timedelta
@@ -145,6 +147,72 @@ def test_paused_queue_is_shown_with_the_next_runs(page, service):
     expect(card(page, "Next runs")).to_contain_text("do not start during the pause")
     visit_at_its_time(page, service, "#/sync")
     expect(fact(page, "Starts")).to_contain_text("but no run starts during the pause")
+
+
+def test_overview_promises_nothing_of_a_schedule_that_cannot_run(page, service):
+    service.client.set_schedule("sync", "acme", "0 * * * *", parameters={"ROWS": 50})
+    service.reload(configuration(maximum=10))
+    service.advance(timedelta(minutes=61))
+    visit_at_its_time(page, service)
+    expect(page.locator("td.next-cell").first).to_contain_text("Cannot run")
+    expect(page.locator("td.last-cell").first).to_contain_text(re.compile("^Missing.* is missing"))
+    visit_at_its_time(page, service, "#/sync")
+    expect(card(page, "Missing work").locator("td[data-label=State]")).to_have_text(["Waiting"])
+    expect(card(page, "Missing work").locator("header")).to_contain_text("1 under way or waiting")
+
+
+@pytest.mark.parametrize("path", ["/queues/sync/pause", "/pools/sole/pause"])
+def test_paused_job_is_not_the_next(page, service, path):
+    jobs = configuration()["Configurations"]
+    pools = {"sole": {"Slots": 1}}
+    service.reload({"Configurations": jobs | {"sync": jobs["sync"] | {"Pool": "sole"}}, "Pools": pools})
+    service.client.set_schedule("sync", "acme", MINUTELY)
+    service.client.set_schedule("other", "birch", "0 3 * * *")
+    visit_at_its_time(page, service)
+    expect(page.locator("td.next-cell .badge")).to_have_text(["next"])
+    service.client.request("POST", path, {})
+    visit_at_its_time(page, service)
+    expect(row(card(page, "Jobs"), "sync").locator("td.next-cell")).to_contain_text("waits during the pause")
+    expect(row(card(page, "Jobs"), "sync").locator("td.next-cell .badge")).to_have_count(0)
+    visit_at_its_time(page, service, "#schedules")
+    expect(row(page, "acme").locator("td[data-label=Next]")).to_contain_text("waits during the pause")
+    expect(row(page, "birch").locator("td[data-label=Next]")).not_to_contain_text("pause")
+    assert_accessible(page)
+
+
+def downloaded_changes(page):
+    with page.expect_download() as download:
+        press(page, "Download CSV")
+    return list(csv.DictReader(io.StringIO(download.value.path().read_text())))
+
+
+def test_download_of_changes_forgets_the_job_of_a_cleared_schedule(page, service):
+    service.client.set_schedule("sync", "acme", MINUTELY)
+    visit_at_its_time(page, service, "#changes?schedule=sync/acme")
+    page.get_by_role("searchbox", name="Schedule").clear()
+    assert "other" in {each["Job"] for each in downloaded_changes(page)}
+
+
+def test_download_of_changes_has_the_alias(page, service):
+    service.client.set_schedule("sync", "acme", MINUTELY)
+    service.client.pause_schedule("sync", "acme")
+    visit_at_its_time(page, service, "#changes?job=sync")
+    changes = downloaded_changes(page)
+    assert changes[0]["Alias"] == "acme"
+    assert changes[-1]["Alias"] == ""
+    assert "Alias" not in page.request.get(f"{service.url}/changes?format=csv").text().splitlines()[0]
+
+
+@pytest.mark.usefixtures("failing_requests")
+def test_events_ask_again_for_an_alias_that_they_could_not_read(page, service):
+    service.client.set_schedule("sync", "acme", "0 3 * * *")
+    service.client.pause_schedule("sync", "acme")
+    page.route("**/job-schedules/sync/*", lambda route: route.abort())
+    visit_at_its_time(page, service, "#events")
+    expect(row(page, "A schedule was paused")).to_be_visible()
+    page.unroute("**/job-schedules/sync/*")
+    service.client.pause_queue("other")
+    expect(row(page, "A schedule was paused")).to_contain_text("sync / acme")
 
 
 def test_caller_that_has_replaced_a_schedule_is_its_owner(page, service):

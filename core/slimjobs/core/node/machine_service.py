@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from typing import Final, Protocol, TypeVar
 
 import structlog
@@ -31,13 +31,15 @@ from slimjobs.core.node.stalls import can_undo
 from slimjobs.core.node.state_reads import RELOADED, join_short_steps, read_in_steps
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.requests import SnapshotRefused
 from slimjobs.projections.history.views import RunFilter
+from slimjobs.projections.queues.restrictions import is_halted
 from slimjobs.projections.runs.estimates import estimated_start
 from slimjobs.projections.runs.listing import queue_position
+from slimjobs.projections.schedules.listing import Obstacle
 from slimjobs.projections.state import State, Version
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
@@ -143,6 +145,22 @@ class MachineService(ABC):
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""
         return queue_position(self._machine.state, run)
+
+    def schedule_obstacle(self) -> Obstacle:
+        """See `NodeService`."""
+        return self._machine.schedule_obstacle()
+
+    def paused_jobs(self, jobs: Iterable[str], viewer: Rights) -> list[str]:
+        """See `NodeService`."""
+        state = self._machine.state
+        sees_pools = viewer.role in Right.READ.value
+
+        def is_paused(job: str) -> bool:
+            version = state.definition_for(job)
+            queue = None if version is None else state.queues.get(version.name)
+            return queue is not None and (is_halted(state, queue) if sees_pools else queue.is_paused)
+
+        return list(filter(is_paused, dict.fromkeys(jobs)))
 
     def estimated_start(self, run: RunId) -> int | None:
         """See `NodeService`."""

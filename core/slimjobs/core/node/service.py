@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from typing import Protocol, TypeVar
 
 import msgspec
@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.selection import Selection
+from slimjobs.projections.schedules.listing import Obstacle
 from slimjobs.projections.state import State, Version
 
 _T = TypeVar("_T")
@@ -93,6 +94,12 @@ class NodeService(Protocol):
 
     def queue_position(self, run: RunId) -> int:
         """The position of a run in its queue on this node now, from 1; -1 if it is not queued."""
+
+    def schedule_obstacle(self) -> Obstacle:
+        """Tells which schedules can start no run, by this node's state."""
+
+    def paused_jobs(self, jobs: Iterable[str], viewer: Rights) -> list[str]:
+        """Those of these names whose queue is paused, or a pool that the viewer may see, by this node's state."""
 
     def estimated_start(self, run: RunId) -> int | None:
         """When a queued run will start, by this node's state (Unix ms); None if that is unknown."""

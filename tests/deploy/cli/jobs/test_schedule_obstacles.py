@@ -81,3 +81,58 @@ def test_changes_name_the_alias_and_select_one_schedule(tmp_path):
         directory = served.directory
     offline = slimjobs_in_process("changes", "--json", "--schedule", birch, "--directory", str(directory))
     assert json.loads(offline.stdout) == online
+
+
+@pytest.fixture
+def narrowed():
+    """A simulation in which the job `sync` no longer accepts its hourly schedule `west`."""
+    with Simulation({"Configurations": jobs("east", "west")}, tokens={"reader": "read"}) as simulation:
+        simulation.client.set_schedule("sync", "west", "0 * * * *", parameters={"REGION": "west"})
+        simulation.reload({"Configurations": jobs("east")})
+        assert "CannotRun" in simulation.client.get_schedule("sync", "west").raw
+        yield simulation
+
+
+@pytest.mark.parametrize(
+    "edits",
+    [[{"Schedule": "0 4 * * *"}], [{"NotAfter": "2020-03-01"}, {"NotAfter": None}]],
+    ids=["moved", "ended and continued"],
+)
+def test_edit_of_the_times_does_not_hide_that_a_schedule_cannot_run(narrowed, edits):
+    for edit in edits:
+        narrowed.client.request("PATCH", "/job-schedules/sync/west", edit)
+        read = narrowed.client.get_schedule("sync", "west").raw
+    assert "CannotRun" in read
+    assert slimjobs_in_process("status", SLIMJOBS_URL=narrowed.url).returncode == 1
+
+
+def test_fault_of_a_schedule_has_its_alias(narrowed):
+    reader = Client(narrowed.url, token=narrowed.tokens["reader"])
+    assert "(west) of job 'sync' cannot fire" in json.dumps(narrowed.client.request("GET", "/attention").body)
+    assert "one of its schedules (west) cannot fire" in json.dumps(reader.request("GET", "/attention").body)
+
+
+def test_overview_has_no_coming_time_of_a_schedule_that_cannot_run(narrowed):
+    [job] = narrowed.client.request("GET", "/jobs/overview?q=sync").body["Jobs"]
+    assert job["NextTimestamp"] is None
+    assert not job["Lane"]
+    assert job["CannotRun"]
+    east = narrowed.client.set_schedule("sync", "east", LEAP_DAY, parameters={"REGION": "east"})
+    [job] = narrowed.client.request("GET", "/jobs/overview?q=sync").body["Jobs"]
+    assert job["NextTimestamp"] == east.raw["NextExecutionTimestamp"]
+
+
+def test_refused_time_is_not_said_to_be_under_way(narrowed):
+    narrowed.advance(timedelta(minutes=61))
+    [item] = (line for line in run(narrowed, "missing").stdout.splitlines() if "west" in line)
+    assert " waiting " in item
+    status = slimjobs_in_process("status", SLIMJOBS_URL=narrowed.url).stdout
+    assert "it waits until its trigger is accepted" in status
+    assert "under way" not in status
+    assert "slimjobs schedule list sync" in status
+    assert "cannot run" in run(narrowed, "schedule", "list", "sync").stdout
+
+
+@pytest.mark.parametrize("text", ["sync/west", "sync%20/%20west"])
+def test_search_finds_a_schedule_as_the_dashboard_names_it(narrowed, text):
+    assert narrowed.client.request("GET", f"/jobs/schedules?q={text}").body["Total"] == 1

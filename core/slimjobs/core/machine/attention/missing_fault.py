@@ -114,7 +114,9 @@ def _sentences(state: State, summary: Summary, viewer: Rights) -> Iterator[str]:
         yield _cause(state, newest, viewer, is_lone=is_lone)
         if failure is not None and newest.cause is not ItemCause.FAILED:
             yield f"a run failed at {utc_offset_seconds(failure.at)}"
-    if summary.under_way == summary.total:
+    if _awaits_acceptance(summary):
+        yield f"{'it waits' if is_lone else 'the latest waits'} until its trigger is accepted"
+    elif summary.under_way == summary.total:
         yield "its work is under way" if is_lone else "all are under way"
     elif summary.under_way:
         yield f"{_count(summary.under_way, 'is', 'are')} under way"
@@ -130,6 +132,13 @@ def _sentences(state: State, summary: Summary, viewer: Rights) -> Iterator[str]:
     if summary.has_newer_success and summary.repairable:
         yield "a newer run has succeeded, so a retry would run old input after it"
         yield "if only the latest run matters, set AnySuccessCounts"
+
+
+def _awaits_acceptance(summary: Summary) -> bool:
+    """Whether all items count as under way, but the newest has no run because its trigger was refused."""
+    newest = summary.newest
+    is_refused = newest is not None and newest.skip_reason is SkipReason.REFUSED and newest.next_run is None
+    return is_refused and summary.under_way == summary.total
 
 
 def _extent(summary: Summary, viewer: Rights) -> str:
@@ -176,6 +185,8 @@ def _remedy(job: str, summary: Summary, remedies: Remedies) -> str:
     state, viewer, kept_since = remedies
     newest = summary.newest
     lone = newest if summary.total == 1 else None
+    if _awaits_acceptance(summary):
+        return f"see whether the schedule can run: slimjobs schedule list {job}"
     if summary.under_way == summary.total:
         return f"wait, or see {'the run' if lone else 'their runs'}: slimjobs list {job}"
     if lone is not None and summary.repairable and _is_last_run(state, lone) and lone.at >= kept_since:

@@ -100,6 +100,8 @@ class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     schedule_count: int
     only_schedule: ScheduleRow | None
     next_due: int | None
+    cannot_run: bool
+    """One of its schedules is neither paused nor ended, but cannot run."""
     marks: Sequence[Mark]
     """The coming times, and those that an edit has passed over."""
     missing_items: MissingItems | None

@@ -45,7 +45,9 @@ class StallFinder:
         self.awaited: list[str] = []
         self._awaited_since: dict[str, int] = {}
         self._cache_key: object = None
-        self._invalid: dict[ScheduleId, Plan] = {}
+        self._refused_plans: dict[ScheduleId, Plan] = {}
+        """Also those of ended schedules, since an edit can move the end."""
+        self._invalid: set[ScheduleId] = set()
         self._unready = StateCache(_unready_dependencies)
         self._full_queues = StateCache(_full_queues)
         self._waiting_jobs = StateCache(_waiting_jobs)
@@ -145,7 +147,8 @@ class StallFinder:
 
     def _problems_of(self, state: State, stalled: list[Schedule]) -> Iterator[Problem]:
         for schedule in stalled[:LISTED_PER_KIND]:
-            name = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
+            alias = f" ({schedule.alias})" if schedule.alias else ""
+            name = f"Schedule {schedule_id_text(schedule.schedule)}{alias} of job '{schedule.job}'"
             if reason := self.why_invalid(state, schedule):
                 yield _invalid_schedule(f"{name} cannot fire: {reason}", schedule)
             else:
@@ -166,17 +169,24 @@ class StallFinder:
             if not each.is_paused and (each.schedule in invalid or each.refused_at != NEVER)
         ]
 
-    # A plan was valid when it was added or set, so only a change of the definitions or a restore needs a new check.
-    def invalid_schedules(self, state: State) -> dict[ScheduleId, Plan]:
+    # Only new definitions, a snapshot or a restore can make a valid schedule invalid. An invalid one is checked again
+    # whenever its plan changes: an edit of its input repairs it, but an edit of its times is not validated.
+    def invalid_schedules(self, state: State) -> set[ScheduleId]:
         """The runtime schedules that can start no run with the present definitions, except ended ones."""
         cache_key = state.restored_from, state.next_version, len(state.current), state.schedules.restored
+        by_id = state.schedules.by_id
         if cache_key != self._cache_key:
             self._cache_key = cache_key
-            added = (each for each in state.schedules.by_id.values() if each.source is Source.API)
-            self._invalid = {each.schedule: each.plan for each in added if self.why_invalid(state, each)}
-        in_force = filter(None, map(state.schedules.by_id.get, self._invalid))
-        still_due = (each for each in in_force if not each.has_ended)
-        self._invalid = {each.schedule: each.plan for each in still_due if each.plan is self._invalid[each.schedule]}
+            self._refused_plans = {}
+            suspects = [each for each in by_id.values() if each.source is Source.API]
+        else:
+            suspects = [by_id[each] for each in self._refused_plans if each in by_id]
+        self._refused_plans = {
+            each.schedule: each.plan
+            for each in suspects
+            if each.plan is self._refused_plans.get(each.schedule) or self.why_invalid(state, each)
+        }
+        self._invalid = {each for each in self._refused_plans if not by_id[each].has_ended}
         return self._invalid
 
     def why_invalid(self, state: State, schedule: Schedule) -> str:
@@ -212,8 +222,10 @@ def _with_parents(state: State, job: str) -> Iterator[str]:
 
 
 def _invalid_schedule(text: str, schedule: Schedule) -> Problem:
-    name, is_external = schedule_id_text(schedule.schedule), schedule.author is Author.EXTERNAL
-    return Problem(text, ProblemKind.SCHEDULE_INVALID, name, schedule.job, subject=name, by_stranger=is_external)
+    subject = schedule_id_text(schedule.schedule)
+    name = schedule.alias or subject
+    is_external = schedule.author is Author.EXTERNAL
+    return Problem(text, ProblemKind.SCHEDULE_INVALID, name, schedule.job, subject=subject, by_stranger=is_external)
 
 
 def overdue_problems(state: State) -> Iterator[Problem]:

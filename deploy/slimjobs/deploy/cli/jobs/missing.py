@@ -58,5 +58,6 @@ def _items(client: Client, query: Row, page: Row) -> Iterator[Row]:
 def _cells(item: Row) -> tuple[str, ...]:
     day = item["ScheduledDate"] or local_time(item["SinceTimestamp"], dated=True).partition(" ")[0]
     customer = item["Alias"] or input_text({"Args": item["Args"] or (), "Parameters": item["Parameters"] or {}})
-    state = "under way" if item["State"] == "UnderWay" else item["State"].lower()
+    progress = "under way" if item["NextRun"] else "waiting"
+    state = progress if item["State"] == "UnderWay" else item["State"].lower()
     return item["Name"], item["Id"], day, truncate(customer, 80), state, item["Detail"]

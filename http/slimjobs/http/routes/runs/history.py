@@ -171,6 +171,7 @@ ALL_COLUMNS: Final = msgspec.structs.replace(
     ),
     logged_as=LoggedRead.OUTPUT,
 )
+ALL_CHANGE_COLUMNS: Final = parameters.switch("allColumns", "Adds `Alias` to CSV. External callers get it empty.")
 RESULTS: Final = parameters.switch(
     "results",
     "Adds `Result`, `ResultTruncated`, `ResultMasked` and `Retries` to JSON and NDJSON, and to failed runs "
@@ -369,7 +370,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
     ),
     right=Right.READ,
     refusals=REFUSALS,
-    parameters=(JOB_FILTER, KIND, CHANGED_SCHEDULE, FROM, TO, CALLER, *LIST_PARAMETERS),
+    parameters=(JOB_FILTER, KIND, CHANGED_SCHEDULE, FROM, TO, CALLER, ALL_CHANGE_COLUMNS, *LIST_PARAMETERS),
     description="External callers see only changes of public jobs, without `Caller` and without values of variables. "
     "Only administrators see changes of the cluster, but `kind=Cluster` tells other roles when a backup was restored.",
     shared=True,
@@ -387,7 +388,7 @@ async def list_changes(
     return await HistoryList(
         "changes",
         lambda history, limit, before: history.changes(where, limit, before),
-        change_csv,
+        partial(change_csv, all_columns=arguments[ALL_CHANGE_COLUMNS]),
         where.from_ms or 0,
     ).respond(api, context, arguments)
 

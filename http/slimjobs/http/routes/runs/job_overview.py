@@ -100,7 +100,8 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     `UsualMilliseconds` is the median of up to 20 successes before `LastRun`: those of its schedule, or else those with
     its concurrency key, or else any of its job. It and `Lane` are null if the history cannot answer.
     `Schedule` is present if there is exactly one. It is `Shortened`, and lacks its overrides.
-    `NextTimestamp` is when the first of all schedules is due, except paused ones.
+    `NextTimestamp` is when the first of all schedules is due, except those that are paused or cannot run.
+    `CannotRun`: a schedule that is not paused can start no run with the present definition.
     `Lane` has at most 80 marks, by their start. Those of one kind merge if a sixtieth of the axis does not part them.
     `MissingItems` is null if no work is missing. `Missing` describes only the scheduled times among them.
     `Dismissed`: `LastRun` has failed, and an operator has dismissed that, or has given up its time by deleting it.
@@ -125,6 +126,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     missing: MissingWork | None
     dismissed: bool
     missing_items: MissingItems | None
+    cannot_run: bool
 
 
 @schema_name("Overview")
@@ -134,6 +136,7 @@ class OverviewJson(msgspec.Struct, frozen=True, rename="pascal"):
     The other keys cover all jobs: `Active` and `Queue` have up to eight of their oldest runs.
     `Started` is like `Active`, but has only runs that have started.
     `Unstarted` has, for up to eight jobs, the active run that has waited longest for its first attempt.
+    `PausedJobs` names the jobs of the page whose queue or pool is paused. Only roles with `read` learn of pools.
     """
 
     total: int
@@ -143,6 +146,7 @@ class OverviewJson(msgspec.Struct, frozen=True, rename="pascal"):
     queue: Sequence[OverviewRunJson]
     started: Sequence[OverviewRunJson]
     unstarted: Sequence[OverviewRunJson]
+    paused_jobs: Sequence[str]
 
 
 _EXAMPLE_JOB: Final = OverviewJobJson(
@@ -165,6 +169,7 @@ _EXAMPLE_JOB: Final = OverviewJobJson(
     missing=None,
     dismissed=False,
     missing_items=None,
+    cannot_run=False,
 )
 _EXAMPLE: Final = OverviewJson(
     total=1,
@@ -176,6 +181,7 @@ _EXAMPLE: Final = OverviewJson(
     queue=[OverviewRunJson(**asdict(examples.ROW), job="fibonacci")],
     started=[],
     unstarted=[],
+    paused_jobs=[],
 )
 
 group: Final = RouteGroup("history", right=Right.SEE)
@@ -219,7 +225,9 @@ async def show_overview(api: ApiContext, context: RequestContext, arguments: par
         last_ends=last_ends,
         failure_rates=rates or {},
     )
-    page = await api.service.read_in_steps(lambda state: page_of_jobs(state, request), index)
+    page = await api.service.read_in_steps(
+        lambda state: page_of_jobs(state, request, api.service.schedule_obstacle()), index
+    )
     if isinstance(page, Refusal):
         return refusal_response(page, context.path)
 
@@ -236,6 +244,7 @@ async def show_overview(api: ApiContext, context: RequestContext, arguments: par
         queue=[_run_json(run, viewer) for run in page.oldest_queued],
         started=[_run_json(run, viewer) for run in page.oldest_started],
         unstarted=[_run_json(run, viewer) for run in page.oldest_unstarted],
+        paused_jobs=api.service.paused_jobs((row.version.name for row in page.rows), viewer),
     )
     start = HistoryStart(at=axis.now_ms) if past is None else past.start  # without the history, no past is covered
     return json_response(200, overview, index, start_headers(start))
@@ -290,6 +299,7 @@ def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> 
         missing=row.missing,
         dismissed=row.is_dismissed,
         missing_items=row.missing_items,
+        cannot_run=row.cannot_run,
     )
 
 

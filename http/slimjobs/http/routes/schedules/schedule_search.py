@@ -61,6 +61,7 @@ class SchedulePageJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     Without `job`, `Jobs` has the first 1,000 names that have schedules, whether or not these match.
     With `owing`, `Owing` has an entry for each job on the page.
+    `PausedJobs` names the jobs of the page whose queue or pool is paused. Only roles with `read` learn of pools.
     """
 
     total: int
@@ -68,9 +69,10 @@ class SchedulePageJson(msgspec.Struct, frozen=True, rename="pascal"):
     next_timestamp: int | None
     jobs: Sequence[str]
     owing: Sequence[OwingJobJson]
+    paused_jobs: Sequence[str]
 
 
-_EXAMPLE: Final = SchedulePageJson(1, [examples.SCHEDULE], examples.AT, ["fibonacci"], [])
+_EXAMPLE: Final = SchedulePageJson(1, [examples.SCHEDULE], examples.AT, ["fibonacci"], [], [])
 
 
 @group.add(
@@ -105,10 +107,11 @@ async def search(
     if not isinstance(page, SchedulePage):
         return api.refusal(reply, context)
     now_ms = api.service.wall_ms
-    return long_json_response(lambda: _page_json(page, viewer, now_ms), reply.index)
+    paused_jobs = api.service.paused_jobs((each.row.job for each in page.rows), viewer)
+    return long_json_response(lambda: _page_json(page, paused_jobs, viewer, now_ms), reply.index)
 
 
-def _page_json(page: SchedulePage, viewer: Rights, now_ms: int) -> SchedulePageJson:
+def _page_json(page: SchedulePage, paused_jobs: Sequence[str], viewer: Rights, now_ms: int) -> SchedulePageJson:
     schedules = (_found_json(each, viewer, now_ms) for each in page.rows)
     if len(page.rows) > 1:
         schedules = (shortened_to_fit(each, PAGE_BYTES // len(page.rows)) for each in schedules)
@@ -118,6 +121,7 @@ def _page_json(page: SchedulePage, viewer: Rights, now_ms: int) -> SchedulePageJ
         next_timestamp=page.next_due,
         jobs=page.jobs,
         owing=[OwingJobJson(each.job, each.count, each.make_up_command or None) for each in page.owing],
+        paused_jobs=paused_jobs,
     )
 
 

@@ -113,7 +113,7 @@ export function causeText(run) {
 export function reasonFor(text) {
   const words = text.toLowerCase();
   if (words.startsWith("timed out")) return "DeadlineExceeded";
-  if (/items? failed$/.test(words)) return "ItemsFailed";
+  if (/items? failed$|\d of .*\d items?$/.test(words)) return "ItemsFailed";
   const isNamed = (/** @type {string[]} */ [reason, shown]) => words === shown || words === reason.toLowerCase();
   const ofRun = [...RUN_WORDS].find(isNamed);
   if (ofRun) return ofRun[0];

@@ -11,7 +11,7 @@ import { currentUrl, jobUrl, queryString, runUrl, runsUrl, scheduleUrl } from ".
 import { absence } from "./absence.js";
 import { withLinks } from "./description.js";
 import { MAX_SEARCH_LENGTH, ORDERS, PAGE_SIZE, choiceInUrl } from "./job-rows.js";
-import { DEFAULT_JOB, jobBadges } from "./jobs.js";
+import { DEFAULT_JOB, heldRemark, jobBadges } from "./jobs.js";
 import { changeQuery, pageButtons } from "./paging.js";
 import { ACTIVE, WITHOUT_ATTEMPT } from "./runs.js";
 import {
@@ -128,11 +128,21 @@ function lastRunText(job) {
 }
 
 /**
+ * The service also counts the times that it keeps trying to start. That is in vain if their schedule cannot run.
+ *
+ * @param {Job} job
+ */
+const itemsUnderWay = (job) => (job.CannotRun ? 0 : job.MissingItems.UnderWay);
+
+/**
  * "4 items are missing, 1 under way", or "the run for 02:15:00 is missing".
  *
  * @param {Job} job
  */
-function missingText({ MissingItems: { Total: total, UnderWay: underWay }, Missing: times }) {
+function missingText(job) {
+  const total = job.MissingItems.Total;
+  const times = job.Missing;
+  const underWay = itemsUnderWay(job);
   const state = underWay === total ? "being run again" : "missing";
   if (total === 1) return `${times ? `the run for ${shortTime(times.ScheduledTimestamp)}` : "1 item"} is ${state}`;
   const part = underWay > 0 && underWay < total ? `, ${number(underWay)} under way` : "";
@@ -146,7 +156,7 @@ function missingText({ MissingItems: { Total: total, UnderWay: underWay }, Missi
  */
 function lastRunCell(job) {
   const { LastRun: run, MissingItems: missing } = job;
-  const isUnderWay = missing && missing.UnderWay === missing.Total;
+  const isUnderWay = missing && itemsUnderWay(job) === missing.Total;
   if (missing && (isUnderWay || !run || missing.Run !== run.Id)) {
     const word = isUnderWay ? status("Under way", "busy") : status("Missing", "bad");
     const outcome = h("div", null, link(jobUrl(missing.Job), word), " ", quiet(ago(missing.Timestamp)));
@@ -213,8 +223,9 @@ function laneCell(job, axis) {
 }
 
 /** @param {Job} job */
-function nextText({ NextTimestamp: next, Schedule: schedule, isNext }) {
-  if (next !== null) return [ago(next), isNext && badge("next", "busy")];
+function nextText({ NextTimestamp: next, Schedule: schedule, CannotRun: cannotRun, isNext, isHeld }) {
+  if (next !== null) return [ago(next), isNext && badge("next", "busy"), isHeld && heldRemark()];
+  if (cannotRun) return badge("Cannot run", "bad");
   if (schedule?.Paused) return "Paused";
   return quiet(schedule?.Ended ? "Ended" : "None");
 }
@@ -247,15 +258,15 @@ function triggerCell(job) {
 }
 
 /**
- * Sets `isNext` for the jobs that are due first, unless that is all of those with a next time.
+ * Sets `isNext` for the jobs that are due first, unless that is all of those with a next time. Paused jobs have none.
  *
  * @param {Job[]} jobs
  */
 function withNextMarked(jobs) {
-  const times = jobs.map((job) => job.NextTimestamp).filter((next) => next !== null);
+  const times = jobs.filter((job) => !job.isHeld && job.NextTimestamp !== null).map((job) => job.NextTimestamp);
   const first = Math.min(...times);
   if (times.every((next) => next === first)) return jobs;
-  return jobs.map((job) => (job.NextTimestamp === first ? { ...job, isNext: true } : job));
+  return jobs.map((job) => (job.NextTimestamp === first && !job.isHeld ? { ...job, isNext: true } : job));
 }
 
 /**
@@ -303,8 +314,11 @@ function emptyNote(jobs) {
 /** @param {import("./job-rows.js").JobRows} rows */
 export function jobsCard({ overview, axis, page: current }) {
   const { Total: total, Totals: totals } = overview;
+  const listed = overview.Jobs.map((/** @type {Job} */ job) =>
+    overview.PausedJobs.includes(job.Name) ? { ...job, isHeld: true } : job,
+  );
   // Only a page with all jobs can tell which of them runs next.
-  const jobs = overview.Jobs.length === totals.Jobs ? withNextMarked(overview.Jobs) : overview.Jobs;
+  const jobs = listed.length === totals.Jobs ? withNextMarked(listed) : listed;
   const text = currentUrl().query.q ?? "";
   const { sort } = choiceInUrl();
   const page = { items: jobs, parameter: "page", current, size: PAGE_SIZE, total };

@@ -64,8 +64,7 @@ const nameOf = (item) => joined([item.Alias ?? inputOfItem(item)?.textContent, s
 function stateCell(item) {
   if (item.State === "Paused") return status("Paused", "neutral");
   if (item.State === "Missing") return item.MayHaveRun ? status("May have run", "waiting") : status("Missing", "bad");
-  const word = status("Under way", "busy");
-  return item.NextRun ? link(runUrl(null, item.NextRun), word) : word;
+  return item.NextRun ? link(runUrl(null, item.NextRun), status("Under way", "busy")) : status("Waiting", "waiting");
 }
 
 /** @param {Item} item */
@@ -128,11 +127,11 @@ function listButtons(list, job, schedule) {
 }
 
 /** @param {List} list */
-const totals = ({ Total: total, UnderWay: underWay, Paused: paused }) =>
-  joined(
-    [count(total + paused, "item"), underWay && `${number(underWay)} under way`, paused && `${number(paused)} paused`],
-    ", ",
-  );
+function totals({ Items: items, Total: total, UnderWay: underWay, Paused: paused }) {
+  const mayWait = items.filter((item) => item.State === "UnderWay" && item.NextRun).length < underWay;
+  const progress = underWay && `${number(underWay)} under way${mayWait ? " or waiting" : ""}`;
+  return joined([count(total + paused, "item"), progress, paused && `${number(paused)} paused`], ", ");
+}
 
 /**
  * The list's source, and a function that draws its card. The card is left out while nothing is missing.

@@ -1,7 +1,10 @@
 // People paste what a row shows into a filter, but rows quote values and put reasons in words.
 //
-// `CUSTOMER='Acme, Inc'` as a parameter can only mean one thing, so it is translated. `exit 3` is only a part of the runs
-// with one reason. A bulk action must not reach the others unnoticed, so the empty list offers that filter as a link.
+// `CUSTOMER='Acme, Inc'` as a parameter is quoted exactly as in a row, so it is translated. No row shows `CUSTOMER="x"`,
+// so those quotes belong to the value. If nothing matches, the empty list offers the other meaning as a link.
+//
+// `exit 3` is only a part of the runs with one reason. A bulk action must not reach the others unnoticed, so that filter
+// is only offered too.
 
 import { reasonFor } from "../lib/causes.js";
 import { h } from "../lib/dom.js";
@@ -9,7 +12,7 @@ import { joinWords, splitWords } from "../lib/shell.js";
 import { urlWith } from "../lib/urls.js";
 
 const ASSIGNMENT = /^[A-Za-z_]\w*=/;
-const SCHEDULE = /^([\w.-]+)\/([\w.-]+)$/;
+const SCHEDULE = /^([\w.-]+) *\/ *([\w.@+:-]+)$/;
 const STATUS = /^(queued|running|succeeded|failed|deleted)$/i;
 
 /** @param {string} text */
@@ -29,12 +32,35 @@ function wordsOf(text) {
   }
 }
 
+/**
+ * The text of the filter "Parameter" for these `NAME=VALUE`. It is that of a row, unless `A=1 B=2` would be one value.
+ *
+ * @param {string[]} pairs
+ */
+function parameterText(pairs) {
+  const shown = pairs.map((pair) => pair.replace(/=(.*)/s, (_, value) => `=${joinWords([value])}`)).join(" ");
+  return pairs.length === 1 || shown.includes("'") ? shown : pairs.map((pair) => `'${pair}'`).join(" ");
+}
+
+/**
+ * The `NAME=VALUE` that a shell would read from the text. Empty if it has other words, or a row has cut it.
+ *
+ * @param {string} text
+ */
+function pairsOf(text) {
+  const words = text.endsWith("…") ? [] : wordsOf(text);
+  return words.every(isAssignment) ? words : [];
+}
+
+/** @param {string} text */
+function isQuotedAsInRow(text) {
+  const pairs = pairsOf(text);
+  return pairs.length > 0 && (text.startsWith("'") || parameterText(pairs) === text);
+}
+
 /** @type {Record<string, (text: string) => string | string[]>} By the name of a filter: its value in a request. */
 export const PASTED_FORMS = {
-  param(text) {
-    const words = wordsOf(text);
-    return words.length && words.every(isAssignment) ? words : text;
-  },
+  param: (text) => (isQuotedAsInRow(text) ? pairsOf(text) : text),
   reason(text) {
     const reason = reasonFor(text);
     return reason?.toLowerCase() === text.toLowerCase() ? reason : text;
@@ -52,25 +78,42 @@ function inputFilters(text) {
   if (text.endsWith("…")) words.pop(); // it is cut
   const firstParameter = words.findLastIndex((word) => !isAssignment(word)) + 1;
   const q = words.slice(0, firstParameter).join(" ");
-  const param = joinWords(words.slice(firstParameter));
+  const param = parameterText(words.slice(firstParameter));
   return words.length > 0 && q !== text && { q, ...(param && { param }) };
+}
+
+/** @type {(text: string, changes: object) => unknown} */
+const offer = (text, changes) => h("a", { href: urlWith({ ...changes, continue: null }) }, text);
+
+/**
+ * Offers the other meaning of a parameter's quotes or spaces, if there is one.
+ *
+ * @param {string} text
+ */
+function parameterHint(text) {
+  if (text.endsWith("…")) return "A row has cut that value. Copy it from the run's page.";
+  const pairs = pairsOf(text);
+  if (!pairs.length || pairs[0] === text || !isAssignment(text)) return null;
+  if (isQuotedAsInRow(text))
+    return ["If the quotes belong to the value, ", offer("search for it with them", { param: parameterText([text]) }), "."];
+  const other = pairs.length > 1 ? "search for each parameter" : "search for it without its quoting";
+  return ["That is taken as one value, as it is typed. You can also ", offer(other, { param: parameterText(pairs) }), "."];
 }
 
 /**
  * What a filter of runs that matches nothing was probably meant to be.
  *
- * @param {{q?: string, reason?: string}} query
+ * @param {{q?: string, reason?: string, param?: string}} query
  */
-export function noMatchHint({ q: search, reason: typedReason }) {
-  /** @type {(text: string, changes: object) => unknown} */
-  const offer = (text, changes) => h("a", { href: urlWith({ ...changes, continue: null }) }, text);
+export function noMatchHint({ q: search, reason: typedReason, param }) {
   for (const [name, text] of Object.entries({ reason: typedReason, q: search })) {
     const reason = text && reasonFor(text);
     if (reason && reason !== (name === "reason" && PASTED_FORMS.reason(text)))
       return [`“${text}” is among the runs with the reason `, offer(reason, { [name]: null, reason }), "."];
     if (text && STATUS.test(text)) return `“${text}” is a status. Choose it under “Status”.`;
   }
-  if (!search) return typedReason && !reasonFor(typedReason) && "“Reason” takes a name such as DeadlineExceeded.";
+  if (!search && typedReason && !reasonFor(typedReason)) return "“Reason” takes a name such as DeadlineExceeded.";
+  if (!search) return param && parameterHint(param);
   const input = inputFilters(search);
   if (input) return ["If that is copied from a row, ", offer("search for that input", input), "."];
   const [, job, schedule] = search.match(SCHEDULE) ?? [];

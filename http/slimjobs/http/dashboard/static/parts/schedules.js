@@ -11,6 +11,7 @@ import { may } from "../lib/service.js";
 import { runUrl, scheduleUrl } from "../lib/urls.js";
 import { addRuns, latestDueTimes, loadFires } from "./due-times.js";
 import { errorText, loadErrors } from "./errors.js";
+import { heldRemark } from "./jobs.js";
 import { inputOf } from "./parameters.js";
 import { reasonText } from "./sentences.js";
 import {
@@ -40,8 +41,8 @@ export const sourceName = ({ Source: source }) => (source === "Api" ? "API" : so
 export const scheduleBadge = ({ Ended, Paused, CannotRun }) =>
   Ended ? badge("Ended") : [Paused && badge("Paused", "waiting"), CannotRun && badge("Cannot run", "bad")];
 
-const nextCell = ({ Paused, CannotRun, NextExecutionTimestamp: next }) =>
-  !Paused && !CannotRun && next >= 0 && [time(next), " ", quiet(ago(next))];
+const nextCell = ({ Paused, CannotRun, NextExecutionTimestamp: next }, isHeld) =>
+  !Paused && !CannotRun && next >= 0 && [time(next), " ", quiet(ago(next)), isHeld && heldRemark()];
 
 /** The schedules, each with its latest `dueTimes`. That takes a request for each, and a few for the runs of all. */
 export async function withDueTimes(schedules) {
@@ -68,7 +69,7 @@ const lastCell = (schedule) => [
 ];
 
 /** Schedules that have `dueTimes` show them as a strip. */
-export const schedulesTable = (schedules, emptyText, hasJob) =>
+export const schedulesTable = (schedules, pausedJobs, emptyText, hasJob) =>
   table(
     [
       hasJob && { title: "Job", kind: "lead name", cell: (each) => jobLink(each.Name) },
@@ -89,7 +90,7 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
       },
       { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
       { title: "Last", kind: "wraps", cell: lastCell },
-      { title: "Next", kind: "wraps", cell: nextCell },
+      { title: "Next", kind: "wraps", cell: (each) => nextCell(each, pausedJobs.includes(each.Name)) },
       {
         title: "Source",
         kind: "text optional source",

@@ -26,13 +26,14 @@ function asRequest(filter) {
 }
 
 export function changesView(query) {
-  const filter = asRequest(filterOf(query, ["job", "kind", "schedule", "caller", "from", "to"]));
+  const shown = filterOf(query, ["job", "kind", "schedule", "caller", "from", "to"]);
+  const filter = asRequest(shown);
   const page = new Source(() => getNewPage("changes", { ...filter, limit: PAGE_SIZE, continue: query.continue }));
   const jobs = jobFilter(query);
   const kinds = ["Definition", "Schedule", "Queue", ...(may("admin") ? ["Pool", "Member", "Cluster"] : [])];
 
   const draw = () => [
-    pageHeader("Changes", null, csvButton("changes", filter, asRequest)),
+    pageHeader("Changes", null, csvButton("changes", { ...shown, allColumns: true }, asRequest)),
     filterForm([
       jobs.field(),
       choiceFilter(

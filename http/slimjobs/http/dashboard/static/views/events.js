@@ -64,8 +64,10 @@ async function newestEvents(first, last) {
 /** Only the event that adds a schedule has its alias. A removed one has it only in the history. */
 async function readAlias({ Type: type, Job: job, Schedule: id, Alias: alias }) {
   if (type === "ScheduleAdded" || isExternal()) return alias;
-  if (type !== "ScheduleRemoved") return (await getJson(`job-schedules/${job}/${id}`)).Alias;
-  return (await getNewJson("changes", { job, schedule: id, limit: 1 }))[0]?.Alias;
+  const unlessRefused = (error) => ([403, 404].includes(error.status) ? null : Promise.reject(error));
+  const present = type !== "ScheduleRemoved" && (await getJson(`job-schedules/${job}/${id}`).catch(unlessRefused));
+  if (present) return present.Alias;
+  return (await getNewJson("changes", { job, schedule: id, limit: 1 }).catch(unlessRefused))?.[0]?.Alias;
 }
 
 export function eventsView() {
@@ -74,18 +76,19 @@ export function eventsView() {
 
   async function withAlias(event) {
     if (!event.Job || !event.Schedule) return event;
-    if (!aliases.has(event.Schedule)) aliases.set(event.Schedule, readAlias(event).catch(() => undefined));
+    const forget = () => void aliases.delete(event.Schedule); // so the next update asks again
+    if (!aliases.has(event.Schedule)) aliases.set(event.Schedule, readAlias(event).catch(forget));
     return { ...event, Alias: await aliases.get(event.Schedule) };
   }
 
   const source = new Source(async () => {
     const end = service.index;
     const known = end < seen ? [] : (source.value ?? []); // a shorter log is another one
-    if (end === seen) return known;
     const from = Math.max(end < seen ? 0 : seen, end - MAX_RECORDS) + 1;
-    const fresh = await Promise.all((await newestEvents(from, end)).slice(0, MAX_EVENTS).map(withAlias));
+    const fresh = end === seen ? [] : await newestEvents(from, end);
+    const events = await Promise.all([...fresh, ...known].slice(0, MAX_EVENTS).map(withAlias));
     seen = end;
-    return [...fresh, ...known].slice(0, MAX_EVENTS);
+    return events;
   });
 
   const draw = () => [

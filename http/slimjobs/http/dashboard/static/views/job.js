@@ -78,7 +78,8 @@ async function loadState(name) {
 
 async function loadSchedules(name) {
   const found = await getNewJson("jobs/schedules", { job: name, limit: MAX_SCHEDULES });
-  return { total: found.Total, next: found.NextTimestamp, shown: await withDueTimes(found.Schedules) };
+  const shown = await withDueTimes(found.Schedules);
+  return { total: found.Total, next: found.NextTimestamp, shown, pausedJobs: found.PausedJobs };
 }
 
 function schedulesCard(name, job, schedules) {
@@ -86,8 +87,8 @@ function schedulesCard(name, job, schedules) {
     mayUse("operate") &&
     canTrigger(job) &&
     button("Add schedule", () => openAddSchedule([{ ...job, Name: name }]), { kind: "small" });
-  const content = ({ total, shown }) => [
-    schedulesTable(shown, "No schedules."),
+  const content = ({ total, shown, pausedJobs }) => [
+    schedulesTable(shown, pausedJobs, "No schedules."),
     h(
       "div",
       { class: "strip-and-legend" },

@@ -16,7 +16,7 @@ import { perform } from "../parts/toasts.js";
 import { button, link, note, notice, pageHeader } from "../parts/widgets.js";
 
 const MAX_PAGE = 1_000_000;
-const NO_MATCHES = { Total: 0, Schedules: [], Jobs: [], Owing: [] };
+const NO_MATCHES = { Total: 0, Schedules: [], Jobs: [], Owing: [], PausedJobs: [] };
 
 const pageInUrl = () => Math.max(1, Math.min(Math.trunc(Number(currentUrl().query.page)) || 1, MAX_PAGE));
 
@@ -79,7 +79,7 @@ export function schedulesView(query) {
       h(
         "section",
         { class: "card", "aria-label": "All schedules" },
-        schedulesTable(items, emptyText, true),
+        schedulesTable(items, source.value.PausedJobs, emptyText, true),
         pageButtons({ items, parameter: "page", current, size: PAGE_SIZE, total }, "schedules"),
       ),
     ];

@@ -1,10 +1,10 @@
 // People paste what a row shows into a filter, but rows quote values and put reasons in words.
 //
-// `CUSTOMER='Acme, Inc'` as a parameter is quoted exactly as in a row, so it is translated. No row shows `CUSTOMER="x"`,
-// so those quotes belong to the value. If nothing matches, the empty list offers the other meaning as a link.
+// `CUSTOMER='Acme, Inc'` as a parameter is quoted exactly as in a row, so it is translated. No row shows
+// `CUSTOMER="x"`, so those quotes belong to the value. If nothing matches, the empty list offers the other meaning.
 //
-// `exit 3` is only a part of the runs with one reason. A bulk action must not reach the others unnoticed, so that filter
-// is only offered too.
+// `exit 3` is only a part of the runs with one reason. A bulk action must not reach the others unnoticed, so the empty
+// list offers that filter as a link.
 
 import { reasonFor } from "../lib/causes.js";
 import { h } from "../lib/dom.js";
@@ -94,10 +94,12 @@ function parameterHint(text) {
   if (text.endsWith("…")) return "A row has cut that value. Copy it from the run's page.";
   const pairs = pairsOf(text);
   if (!pairs.length || pairs[0] === text || !isAssignment(text)) return null;
+  /** @type {(words: string, meant: string[]) => unknown} */
+  const offerPairs = (words, meant) => offer(words, { param: parameterText(meant) });
   if (isQuotedAsInRow(text))
-    return ["If the quotes belong to the value, ", offer("search for it with them", { param: parameterText([text]) }), "."];
+    return ["If the quotes belong to the value, ", offerPairs("search for it with them", [text]), "."];
   const other = pairs.length > 1 ? "search for each parameter" : "search for it without its quoting";
-  return ["That is taken as one value, as it is typed. You can also ", offer(other, { param: parameterText(pairs) }), "."];
+  return ["That is taken as one value, as it is typed. You can also ", offerPairs(other, pairs), "."];
 }
 
 /**

@@ -16,7 +16,7 @@ import { perform } from "../parts/toasts.js";
 import { button, link, note, notice, pageHeader } from "../parts/widgets.js";
 
 const MAX_PAGE = 1_000_000;
-const NO_MATCHES = { Total: 0, Schedules: [], Jobs: [], Owing: [], PausedJobs: [] };
+const NO_MATCHES = { Total: 0, Schedules: [], Jobs: [], Owing: [] };
 
 const pageInUrl = () => Math.max(1, Math.min(Math.trunc(Number(currentUrl().query.page)) || 1, MAX_PAGE));
 

@@ -1,4 +1,4 @@
-"""Asks the API server whether this node has a right, by a SelfSubjectAccessReview. By default, every account may ask."""
+"""Asks the API server whether this node has a right, by a SelfSubjectAccessReview. Any account may, by default."""
 
 from __future__ import annotations
 

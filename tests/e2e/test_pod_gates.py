@@ -8,12 +8,13 @@ import yaml
 
 from tests.core.node.notifications.support.receiver import receiver
 from tests.e2e.support.manifests import NAMESPACE, SLIMFAAS_RULES, one, path_of
-from tests.e2e.support.node_pods import ACCOUNT, only_pod
+from tests.e2e.support.node_pods import ACCOUNT, pod_by_name
 from tests.support.nodes import slimjobs
 from tests.support.ports import LOOPBACK, free_port
 from tests.support.processes import until
 
 SECONDS = 120.0
+NAME = "slimfaas-7"  # no such pod exists, so the node expects none of its volumes
 JOB = {"Image": "none", "Command": ["true"], "NumberParallelJob": 5, "TtlSecondsAfterFinished": 600}
 GATED, UNGATED = (True, "TerminatingOrFailed"), (False, "Failed")
 
@@ -24,15 +25,15 @@ class Scene:
     def __init__(self, plane, objects, directory):
         self.plane, self.admin, self.directory = plane, plane.api("admin"), directory
         self.role = one(objects, "Role", ACCOUNT)
-        self.peers = f"slimfaas-0={LOOPBACK}:{free_port()}"  # so that it expects no volume of the StatefulSet
+        self.peers = f"{NAME}={LOOPBACK}:{free_port()}"
 
     @contextmanager
     def serve(self, job=JOB, webhooks=None, **settings):
         configuration = {"Configurations": {"work": job}, "Webhooks": webhooks or {}}
         settings |= {"SlimFaas__JobsConfiguration": json.dumps(configuration), "SlimFaas__HttpPort": "0"}
         environment = {"SlimFaas__TrustedNetworks": "127.0.0.0/8", "SlimData__Peers": self.peers}
-        with only_pod(self.plane, NAMESPACE, environment, self.directory, **settings) as self.node:
-            yield self.node
+        with pod_by_name(self.plane, NAMESPACE, NAME, environment, self.directory, **settings) as self.node:
+            yield self.node.ready()
 
     def set_rules(self, rules, *, may_patch):
         about = {"namespace": NAMESPACE, "verb": "patch", "resource": "pods"}

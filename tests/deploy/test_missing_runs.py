@@ -1,4 +1,4 @@
-"""The outage of the manual's page on missing work happens as it is told, in virtual time."""
+"""The outage of the manual's page on missing work happens as described, in virtual time."""
 
 import re
 import time

@@ -53,7 +53,7 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     Only a group has `Progress`, and only its items have `Group`. Only administrators get `ConcurrencyKey`.
     `ExitCode` is that of the last attempt, and absent unless that has exited.
     `ScheduledDate` is the day that a scheduled run is for, in its schedule's zone.
-    `Stopping` is absent unless the run was told to stop, as by a cancellation, and has not ended yet.
+    `Stopping` is absent unless the run is being stopped, as after a cancellation.
     """
 
     id: str

@@ -1,4 +1,4 @@
-"""A Job gets a gate only if the API server has said that the node may lift it."""
+"""A Job gets a gate only if an access review allows the node to lift it."""
 
 import json
 

@@ -33,7 +33,7 @@ ReportFaults = Callable[[tuple[AttentionEntry, ...]], None]
 
 
 class PatchRight:
-    """What the API server has said about the right to patch the pods of a namespace."""
+    """Caches whether this node may patch the pods of a namespace."""
 
     def __init__(self, api: Api, namespace: str) -> None:
         self._api = api

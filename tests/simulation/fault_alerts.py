@@ -26,6 +26,7 @@ from slimjobs.eventlog.events.faults import FaultMessageQueued
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
+from tests.simulation.checkers.customer_faults import MISSING_KINDS
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.checkers.prompt_returns import PromptReturns
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
@@ -196,12 +197,14 @@ class FaultAlerts:
         """What an entry of the list and one of a message have in common.
 
         A problem has another text in a message, so only the lasting one is told from the others. A message has the
-        name under which a run failed, and the list has the definition that served that name.
+        name under which a run failed, and the list has the definition that served that name. A job's missing work is
+        one fault, although its kind can change.
         """
         if kind == "Problem":
             return ("Lasting" if LASTING in text else kind), ""
-        is_undeclared = kind == "RunFailed" and job not in self._world.consistency.state.current
-        return str(kind), "default" if is_undeclared else job or ""
+        if kind in MISSING_KINDS:
+            return "RunFailed", job if job in self._world.consistency.state.current else "default"
+        return str(kind), job or ""
 
 
 def _is_about(webhook: str, text: str) -> bool:

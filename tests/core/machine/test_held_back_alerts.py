@@ -64,6 +64,17 @@ def test_failure_that_returns_is_sent_when_it_has_lasted_an_hour():
     assert summaries(scene.wait(11)) == [{"Began": [FAILED]}]
 
 
+def test_failure_after_a_resolved_skip_is_the_same_fault_that_returns():
+    scene = AlertScene([plan("0 1,4 * * *")])
+    scene.outage(2 * HOUR)
+    scene.wait(3 * HOUR)
+    scene.succeed()
+    assert summaries(scene.wait(2 * MINUTE)) == [{"Ended": [SKIPPED]}]
+    scene.fail_once("dump", "other input")
+    assert scene.wait(HOUR) == []
+    assert summaries(scene.wait(11)) == [{"Began": [FAILED]}]
+
+
 def test_failure_after_a_quiet_day_is_a_first_one():
     scene = AlertScene()
     flap(scene)

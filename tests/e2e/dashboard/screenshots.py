@@ -21,7 +21,7 @@ IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
     "overview": ("light", 1440, 940),
     "job": ("dark", 1280, 948),
-    "runs": ("light", 1280, 404),
+    "runs": ("light", 1280, 561),
     "run": ("light", 1280, 662),
     "group": ("light", 1280, 420),
     "time-travel": ("light", 1280, 688),

@@ -35,7 +35,7 @@ def have_all_ended(host):
 def cut_amid_triggers(host):
     """Returns the runs that the node has reported as succeeded shortly before the cut."""
     goal = len(runs_that_recorded(host, "acknowledged")) + RUNS_BETWEEN_CUTS
-    host.sh(f"systemd-run --quiet python3 {PROGRAMS}/trigger_forever.py {' '.join(JOBS)}")
+    host.sh(f"systemd-run --quiet --uid=slimjobs python3 {PROGRAMS}/trigger_forever.py {' '.join(JOBS)}")
     until(lambda: len(runs_that_recorded(host, "acknowledged")) >= goal, "runs are acknowledged")
     reported = {run for run, status in statuses(host).items() if status == "Succeeded"}
     time.sleep(random.uniform(0, 0.3))

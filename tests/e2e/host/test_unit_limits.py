@@ -77,7 +77,7 @@ def test_node_in_76_mib_refuses_work_instead_of_being_killed(host, has_separate_
     assert host.guest.request("POST", "/queues/waiting/pause").status == 200
     node = host.unit_property("MainPID")
 
-    load = json.loads(host.sh(f"python3 {PROGRAMS}/overload.py {node}"))
+    load = json.loads(host.sh(f"runuser -u slimjobs python3 {PROGRAMS}/overload.py {node}"))
     assert load["accepted"] >= 100
     assert load["status"] in (429, 503)
     assert "memory" in load["refusal"]

@@ -6,9 +6,10 @@ The console carries only the number of a call, since it stalls on long messages.
 import http.client
 import json
 import os
+import pwd
 import subprocess
 import tty
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 CALLS = Path("/shared/calls")
@@ -20,9 +21,21 @@ def sh(script):
     return done.returncode, done.stdout.decode(errors="replace")
 
 
+def connected():
+    """A connection of the user `slimjobs`, if there is one. A node of that user trusts nobody else, not even root."""
+    connection = http.client.HTTPConnection("127.0.0.1", 5000, timeout=120)
+    with suppress(KeyError):
+        os.seteuid(pwd.getpwnam("slimjobs").pw_uid)
+    try:
+        connection.connect()
+    finally:
+        os.seteuid(0)
+    return connection
+
+
 def request(method, path, body):
     try:
-        with closing(http.client.HTTPConnection("127.0.0.1", 5000, timeout=120)) as connection:
+        with closing(connected()) as connection:
             connection.request(method, path, body)
             response = connection.getresponse()
             headers = {name.lower(): value for name, value in response.getheaders()}

@@ -552,6 +552,28 @@ def test_retried_pause_does_not_undo_later_one(paused: bool) -> None:
     assert world.value_of(token) == OutcomeUnknown()
 
 
+@pytest.mark.parametrize("jumping", [NAMES, NAMES[:2], NAMES[:1]])
+def test_retried_request_undoes_no_removal_although_clocks_jump_ahead(jumping: tuple[str, ...]) -> None:
+    world = led_by(three_nodes(), NAMES[0])
+    schedule = ScheduleId(bytes(10))
+    addition = commands.AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True)
+    lost = intercept_first(world, messages.ForwardedResponse)
+    token = world.call(NAMES[2], addition)
+    world.run_until(lambda: bool(lost))
+    world.request(NAMES[0], commands.RemoveSchedule("fib", schedule, internal=True))
+    for name in jumping:
+        world.hosts[name].clock.skew_ms += 150_000
+    world.run_until(lambda: token in world.clients.responses)
+    assert world.value_of(token) == OutcomeUnknown()
+    assert schedule not in world.consistency.state.schedules.by_id
+
+    world.run_for(20)
+    lost = intercept_first(world, messages.ForwardedRequest)
+    world.request(followers(world)[0].name, addition)
+    assert lost
+    assert schedule in world.consistency.state.schedules.by_id
+
+
 def test_retried_pause_ignores_other_schedules() -> None:
     world = three_nodes()
     leader, follower = leader_of(world), followers(world)[0]

@@ -58,6 +58,7 @@ class MemberReports:
 
     `log_start`: how much of its log this node has dropped. `history`: the condition of its history store.
     `free_memory`: what the members with a memory budget have lately reported to this leader.
+    `jumped_ahead_ns`: when this node's clock last jumped ahead, by the monotonic clock.
     """
 
     def __init__(self, raft: Raft, outbox: Outbox, settings: MachineSettings) -> None:
@@ -70,6 +71,8 @@ class MemberReports:
         self.runner = ""
         self._agreed = Index(0)
         self._clock_ms = 0
+        self._has_read_clock = False
+        self.jumped_ahead_ns: int | None = None
         self.own = CheckpointHash()
         self.log_start = LogStart()
         self.history = HistoryCondition.UNKNOWN
@@ -80,6 +83,9 @@ class MemberReports:
     def read_clock(self, now: Now) -> bool:
         """Read this node's clock. Returns whether it jumped by more than the allowed skew."""
         before, self._clock_ms = self._clock_ms, _clock_origin_ms(now.wall_ms, now)
+        if self._has_read_clock and self._clock_ms - before > self._limit_ms:
+            self.jumped_ahead_ns = now.monotonic_ns
+        self._has_read_clock = True
         return abs(self._clock_ms - before) > self._limit_ms
 
     def on_report(self, report: MemberReport, now: Now) -> None:

@@ -24,11 +24,13 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal, Unavailable, UnavailableKind
 from slimjobs.core.decide.runs.dry_run import dry_run_of
 from slimjobs.core.decide.runs.stopping import run_to_stop
+from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.core.decide.table import COMMANDS
 from slimjobs.core.machine.attention.holdups import HoldupTracker
 from slimjobs.core.machine.attention.listing import notices_to_dismiss
 from slimjobs.core.machine.cluster.level_gate import LevelGate
 from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS
 from slimjobs.core.machine.inputs import CommandRequest, Now, Token
 from slimjobs.core.machine.journal import Journal
@@ -74,6 +76,7 @@ class CommandExecutor:
         journal: Journal,
         supervisor: Supervisor,
         members: Members,
+        reports: MemberReports,
         transfer: LeadershipTransfer,
         gate: LevelGate,
         memory: MemoryGauge,
@@ -91,6 +94,7 @@ class CommandExecutor:
         self._supervisor = supervisor
         self._finishing = finishing
         self._scheduler = scheduler
+        self._reports = reports
         self._gate = gate
         self._memory = memory
         self._responses = responses
@@ -131,7 +135,11 @@ class CommandExecutor:
         if request.token == self._waiting_for_disk and journal.disk.is_preallocating:
             return False  # every turn of the machine asks again, and deciding a large batch takes 0.2 s
         level = journal.state.level
-        refusal = self._gate.refusal(command, message.actor, level) or self._settle_schedule(command, now)
+        refusal = (
+            self._gate.refusal(command, message.actor, level)
+            or self._refuse_repetition_after_jump(command, now)
+            or self._settle_schedule(command, now)
+        )
         decision = refusal or self._decide(command, request.token, now)
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, message.actor, level, decision.events) or decision
@@ -167,6 +175,13 @@ class CommandExecutor:
         if decision.events and (journal.disk.is_full or journal.quorum_lacks_space):
             return DiskFull()
         return dry_run_of(journal.state, query.trigger, decision, journal.observed, now.wall_ms)
+
+    def _refuse_repetition_after_jump(self, command: Command, now: Now) -> OutcomeUnknown | None:
+        """A repeated command must undo no recent change. Just after a jump of the clock, such a change looks old."""
+        jumped_ns = self._reports.jumped_ahead_ns
+        if jumped_ns is None or now.monotonic_ns - jumped_ns > REPEATED_WITHIN_MS * 1_000_000:
+            return None
+        return OutcomeUnknown(command.new_runs()) if getattr(command, "repeated", False) else None
 
     # A restore adds only the schedules that are missing. One that is set before it would lose its pause.
     def _settle_schedule(self, command: Command, now: Now) -> Unavailable | None:

@@ -126,10 +126,13 @@ class Customers:
         faults = self.checker.faults
         self.gauge = None
         gauges = yield from self._ask(ShowGauges(True))
-        for row in () if gauges is None else gauges.definitions:
-            if row.definition == JOB:
-                self.gauge = row.missing_times
-                faults.check_gauge(JOB, self.missing_items(), row.missing_times)
+        if gauges is not None:
+            counts = {row.definition: row.missing_times for row in gauges.definitions}
+            self.gauge = counts.get(JOB)
+            if self.gauge is not None:
+                faults.check_gauge(JOB, self.missing_items(), self.gauge)
+            elif JOB in counts:
+                faults.check_gauge_of_default(JOB, self.missing_items(), counts["default"])
         attention = yield from self._ask(ShowAttention((), (), **ADMINISTRATOR.as_fields()))
         if attention is not None:
             faults.check_list(JOB, self.missing_items())

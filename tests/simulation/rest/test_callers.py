@@ -197,7 +197,7 @@ class Callers(RuleBasedStateMachine):
     def retry_failures(self, caller, job, lost):
         allowed = {run.id for run in self.runs(caller, job) if run.status == "Failed" and run.reason != "Cancelled"}
         known, undone = set(self.judge.runs), {run.id for run in self.judge.undone()}
-        refusals = (400,) if caller == "admin" and job is None and self.version else ()  # for a removed export
+        refusals = (409,) if caller == "admin" and job is None and self.version else ()  # for a removed export
         self.simulation.lose_responses(lost)
         if is_accepted(partial(self.clients[caller].retry_runs, status="Failed", job=job), *refusals):
             self.judge.check()

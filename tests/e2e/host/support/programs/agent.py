@@ -6,13 +6,14 @@ The console carries only the number of a call, since it stalls on long messages.
 import http.client
 import json
 import os
-import pwd
 import subprocess
 import tty
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 
 CALLS = Path("/shared/calls")
+PORT = 5000
+LISTEN = "0A"
 
 
 def sh(script):
@@ -21,11 +22,15 @@ def sh(script):
     return done.returncode, done.stdout.decode(errors="replace")
 
 
+def listening_user():
+    sockets = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
+    return next((int(each[7]) for each in sockets if each[1].endswith(f":{PORT:04X}") and each[3] == LISTEN), 0)
+
+
 def connected():
-    """A connection of the user `slimjobs`, if there is one. A node of that user trusts nobody else, not even root."""
-    connection = http.client.HTTPConnection("127.0.0.1", 5000, timeout=120)
-    with suppress(KeyError):
-        os.seteuid(pwd.getpwnam("slimjobs").pw_uid)
+    """A connection of the node's own user. By default it trusts nobody else, not even root."""
+    connection = http.client.HTTPConnection("127.0.0.1", PORT, timeout=120)
+    os.seteuid(listening_user())
     try:
         connection.connect()
     finally:

@@ -5,6 +5,7 @@ such as the selection of a bulk action. `SLIMJOBS_SOAK=1` tries more seeds, and 
 """
 
 import os
+from contextlib import contextmanager
 from functools import partial
 from itertools import count
 
@@ -115,6 +116,13 @@ class Callers(RuleBasedStateMachine):
         covered = (run for run in self.judge.runs.values() if caller == "admin" or run.job in OPERATED)
         return [run for run in covered if job in (None, run.job)]
 
+    @contextmanager
+    def losing_responses(self, count):
+        """A request that has nothing to do loses no response, and must not leave that to a later one."""
+        self.simulation.lose_responses(count)
+        yield
+        self.simulation.lose_responses(0)
+
     # What happens to the service ------------------------------------------------------------------------------------
 
     @rule(seconds=st.sampled_from([40, 10, 300]))
@@ -157,8 +165,8 @@ class Callers(RuleBasedStateMachine):
 
     @rule(author=authors, lost=st.integers(0, 1))
     def trigger_work(self, author, lost):
-        self.simulation.lose_responses(lost)
-        self.clients[author].trigger("work", [next(self.numbers)])
+        with self.losing_responses(lost):
+            self.clients[author].trigger("work", [next(self.numbers)])
 
     @rule(author=authors, size=st.integers(1, 5))
     def trigger_group(self, author, size):
@@ -198,8 +206,9 @@ class Callers(RuleBasedStateMachine):
         allowed = {run.id for run in self.runs(caller, job) if run.status == "Failed" and run.reason != "Cancelled"}
         known, undone = set(self.judge.runs), {run.id for run in self.judge.undone()}
         refusals = (409,) if caller == "admin" and job is None and self.version else ()  # for a removed export
-        self.simulation.lose_responses(lost)
-        if is_accepted(partial(self.clients[caller].retry_runs, status="Failed", job=job), *refusals):
+        with self.losing_responses(lost):
+            has_retried = is_accepted(partial(self.clients[caller].retry_runs, status="Failed", job=job), *refusals)
+        if has_retried:
             self.judge.check()
             retried = {run.retry_of for run in self.judge.runs.values() if run.id not in known and not run.group}
             assert retried - {None} <= allowed, "a cancelled run, or one outside the filter or the role, is retried"
@@ -208,8 +217,8 @@ class Callers(RuleBasedStateMachine):
     @rule(caller=operators, job=st.sampled_from(OPERATED), lost=st.integers(0, 1))
     def retry_missing(self, caller, job, lost):
         client = self.clients[caller]
-        self.simulation.lose_responses(lost)
-        assert not client.retry_missing(job=job).refused
+        with self.losing_responses(lost):
+            assert not client.retry_missing(job=job).refused
         assert {item.state for item in client.missing(job=job)} <= {"UnderWay"}
 
     # Stopping -------------------------------------------------------------------------------------------------------

@@ -13,6 +13,8 @@ from typing import Final
 import msgspec
 import pytest
 
+from tests.simulation.engine.reporting import HASH_SEEDS
+
 SECONDS: Final = 60
 """For how many simulated seconds faults occur."""
 
@@ -42,7 +44,7 @@ def test_first_seeds_are_clean():
 @pytest.mark.slow
 @pytest.mark.parametrize(("first", "second"), RANGES)
 def test_seeds_are_clean_and_deterministic(first: range, second: range) -> None:
-    runners = [start_runner("1", first), start_runner("2", second)]
+    runners = list(map(start_runner, HASH_SEEDS, (first, second)))
     results = [(*runner.communicate(), runner.returncode) for runner in runners]
     for _, errors, code in results:
         assert code == 0, errors

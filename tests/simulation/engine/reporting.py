@@ -10,6 +10,8 @@ from collections.abc import Callable
 from tests.simulation.engine.chaos import Chaos
 
 REPORTED_LINES = 60
+HASH_SEEDS = ("0", "7")
+"""They give a set of the nodes' names opposite orders."""
 
 
 def run_or_report(chaos: Chaos, test: str) -> None:
@@ -28,7 +30,7 @@ def traces(run: Callable[[int], Chaos], seed: int) -> set[str]:
     """Call `run` in processes with different hash seeds. Returns the traces: one, if it is deterministic."""
     script = f"from {run.__module__} import {run.__name__} as run; print(run({seed}).world.trace)"
     found = set()
-    for hashes in ("1", "2"):
+    for hashes in HASH_SEEDS:
         environment = {**os.environ, "PYTHONHASHSEED": hashes, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
         done = subprocess.run(
             [sys.executable, "-c", script], env=environment, capture_output=True, text=True, check=True

@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 
+from tests.simulation.engine.reporting import HASH_SEEDS
 from tests.simulation.run import Tier
 from tests.timing import HANG_SECONDS
 
@@ -24,7 +25,7 @@ def _start_runner(tier: Tier, hashes: str, seeds: int) -> subprocess.Popen[str]:
 
 def traces_by_hash_seed(tier: Tier, seeds: int) -> list[dict[str, str]]:
     """The traces of the first seeds, from each process. All seeds must pass."""
-    runners = [_start_runner(tier, hashes, seeds) for hashes in ("1", "2")]
+    runners = [_start_runner(tier, hashes, seeds) for hashes in HASH_SEEDS]
     outputs = []
     try:
         for runner in runners:

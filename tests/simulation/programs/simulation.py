@@ -154,6 +154,8 @@ def _unsettled(cluster: ProgramCluster, clients: Clients, followers: Sequence[Ev
     for process in cluster.serving:
         if process.checked_machine.raft_status.applied_index != consistency.last_index:
             yield f"{process.name} is behind"
+        elif process.checked_machine.settled != consistency.last_index:
+            yield f"the disk of {process.name} is behind"
         elif process.checked_machine.state.index > consistency.last_index:
             yield f"{process.name} waits for a commit"
         elif reason := process.checked_machine.not_ready:

@@ -92,7 +92,7 @@ class Transport(Generic[M]):
                 await nursery.start(trio.serve_listeners, self._incoming.serve, listeners)
             task_status.started()
             while True:
-                for name in self._peers.keys() - self._dialed:
+                for name in sorted(self._peers.keys() - self._dialed):
                     self._dialed.add(name)
                     nursery.start_soon(self._dial, self._peers[name], nursery)
                 await self._peers_changed.park()

@@ -67,12 +67,18 @@ class Repairs:
             self._finish()
 
     def _finish(self):
-        """A last command gets the times of paused customers, and those before the incidents."""
+        """A last command gets the times of paused customers, and those before the incidents.
+
+        It leaves out a customer who pauses while it waits, and is then repeated.
+        """
         self._live(self._random.randint(1, 100), edits=0)
-        for customer in self._customers:
-            self._service.set_plan(customer, customer.plan._replace(is_paused=False))
-        days = (self._start - DAY).date(), (self._simulation.now + DAY).date()
-        self._repair_period(JOB, days, judge.times_for_job, "the last command")
+        while True:
+            for customer in self._customers:
+                self._service.set_plan(customer, customer.plan._replace(is_paused=False))
+            days = (self._start - DAY).date(), (self._simulation.now + DAY).date()
+            self._repair_period(JOB, days, judge.times_for_job, "the last command")
+            if not any(customer.plan.is_paused for customer in self._customers):
+                break
         for customer in self._customers:
             judge.check_all_done(customer, self._simulation.now)
 

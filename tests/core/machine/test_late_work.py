@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from slimjobs.core.decide import commands
 from slimjobs.core.machine import inputs
 from slimjobs.core.machine.attention.listing import MAX_LISTED
-from slimjobs.core.ports import Changed
+from slimjobs.core.ports import Changed, ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Overrides, Requeue, Visibility
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
@@ -148,6 +148,15 @@ def test_wait_behind_a_late_run_counts_whatever_the_policy(policy):
 def observe(scene, **changes):
     (job,) = scene.world.orchestrator.objects.values()
     scene.world.turn(inputs.JobObserved(scene.world.watch_number, Changed(replace(job, **changes))))
+
+
+def test_late_run_between_two_attempts_has_not_waited_all_the_time():
+    scene = after_a_success()
+    scene.wait(DAY + HOUR)
+    [job] = (each for each in scene.world.orchestrator.objects.values() if each.run == scene.active()[0])
+    lost = replace(job, phase=Phase.PENDING, attempts=(ObservedAttempt(1, 1, 2, 1),))
+    scene.world.turn(inputs.JobObserved(scene.world.watch_number, Changed(lost)))
+    assert "has been active since 2023-11-15T03:00:00" in scene.entries()[0].text
 
 
 def test_run_that_cannot_start_is_a_fault_with_its_reason():

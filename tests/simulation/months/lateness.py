@@ -123,9 +123,9 @@ class Lateness:
                 yield from self._owed(schedule)
                 yield from self._falling_behind(schedule)
         yield from self._waiting_triggers()
-        for run in self.ledger.running:
+        for run in (*self.ledger.running, *self.ledger.between_attempts):
             if not self._may_be_worker(run):
-                is_sure = self.ledger.schedule_of(run.piece) in (None, *self.ledger.schedules)
+                is_sure = run.end == inf and self.ledger.schedule_of(run.piece) in (None, *self.ledger.schedules)
                 yield from self._late(run.piece, self._first_try(run).start, f"{run.id} runs", is_sure)
 
     def _first_try(self, run):

@@ -150,6 +150,13 @@ class Ledger:
         """Whether its last attempt has failed, and neither a caller nor `Replace` has stopped it."""
         return not (run.end == inf or run.succeeded or run.id in self.facts.cancelled_runs or self.was_replaced(run))
 
+    @cached_property
+    def between_attempts(self):
+        """The runs whose attempt has just failed, and that may get another."""
+        limit = self.keys.get("BackoffLimit", 0)
+        failed = (run for run in self.runs if run.attempts <= limit and self.has_failed(run))
+        return [run for run in failed if self.now < self.facts.after_outages(run.end, SLACK)]
+
     def was_replaced(self, run):
         replaces = any(each.name == run.work and each.policy == "Replace" for each in self.job.schedules)
         is_within_deadline = run.end - run.start < self.keys.get("ActiveDeadlineSeconds", inf) - SLACK

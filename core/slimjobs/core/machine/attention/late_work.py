@@ -170,7 +170,8 @@ class LateEntries:
         since = utc_offset_seconds(active.admitted_at)
         if run in self._state.groups:
             return f"{name} waits for its items"
-        text = f"{name} has {'been running' if active.status is RunStatus.RUNNING else 'waited to start'} since {since}"
+        waiting = "been active" if active.attempt else "waited to start"
+        text = f"{name} has {'been running' if active.status is RunStatus.RUNNING else waiting} since {since}"
         if reason := self._reasons.get(run):
             text += f": {wait_detail(WhyKind.RETRY, reason, self._viewer).rstrip('.')}"
         return text

@@ -84,7 +84,8 @@ def test_result_survives_a_restart_and_an_eviction(kubeconfig, tmp_path):
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
         assert nodes.admin.post(f"/api/v1/namespaces/{nodes.namespace}/pods/{name}/eviction", eviction).status == 201
         (tmp_path / "released").touch()
-        eventually(lambda: not nodes.pods_of(run), "its pod is gone")
+        # The controller may create another pod, which waits at its gate.
+        eventually(lambda: all(each["metadata"]["name"] != name for each in nodes.pods_of(run)), "its pod is gone")
         nodes.scale(1)
         nodes.until_ready(1)
 

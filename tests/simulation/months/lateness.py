@@ -137,6 +137,11 @@ class Lateness:
         is_known = self.ledger.successes and self.ledger.schedule_of(run.piece) in self.ledger.schedules
         return not (is_known or any(each.ledger.has_queue for each in self.rivals))
 
+    def _awaits_next_try(self, run):
+        if not self.ledger.has_failed(run) or run in self.ledger.final_failures[0]:
+            return False
+        return self.now < self.ledger.facts.after_outages(run.end, 0) + self.delay + SLACK
+
     @cached_property
     def _progress(self):
         """When a run last ended. If its container exits during an outage, it ends at the start of the service."""
@@ -150,6 +155,7 @@ class Lateness:
         may_be_worker = any(self._may_be_worker(run) for run in runs if run.end == inf)
         if may_be_worker and not any(ledger.has_failed(run) or run.id in ledger.facts.cancelled_runs for run in runs):
             return
+        may_be_worker |= any(self._may_be_worker(run) for run in runs[-1:] if self._awaits_next_try(run))
         if schedule.policy == "Replace" and not ledger.successes:  # a worker's work stops only with its last run
             may_be_worker |= any(self.now - run.end < self.usual(schedule).upper + DAY + SLACK for run in runs)
         for time in sorted({*owed[:1], *shown[:1]}):

@@ -55,6 +55,20 @@ def test_month_that_is_passed_over_runs_although_it_is_older_than_the_window():
     assert scene.queued_days() == [1]
 
 
+@pytest.mark.parametrize(("day", "queued", "notifications"), [(1, [], 1), (14, [14], 0)])
+def test_refused_month_that_was_passed_over_is_either_made_up_or_left_to_a_handler(day, queued, notifications):
+    scene = CatchUpScene((), job=replace(CATCHING_UP, number_parallel_job=1, max_queued_jobs=1))
+    moved(scene, "0 9 20 * *")
+    scene.trigger("active")
+    scene.trigger("queued")
+    moved(scene, f"0 9 {day} * *")
+    scene.wait(10)
+    scene.work_off()
+    scene.wait(HOUR)
+    assert (scene.queued_days(), len(scene.skip_notifications())) == (queued, notifications)
+    assert scene.states() == ["Missing"] * notifications
+
+
 def test_paused_schedule_makes_up_no_time_that_a_move_passes_over():
     scene = CatchUpScene()
     scene.until(15, 8.5)

@@ -59,7 +59,7 @@ def runs_to_replace(
         return ()
     latest = timetable.latest(context.at, schedule.next_due)
     request = run_request(schedule, timetable, latest, context)
-    if is_too_late(schedule, latest, context.at) or not isinstance(decide_run(request), Decision):
+    if _is_too_late(schedule, latest, context.at) or not isinstance(decide_run(request), Decision):
         return ()
     return schedule.unfinished
 
@@ -87,7 +87,7 @@ def _decide_due(
 ) -> tuple[Event, ...]:
     timetable = calendar(schedule.plan)
     first, latest = schedule.next_due, timetable.latest(context.at, schedule.next_due)
-    if is_too_late(schedule, latest, context.at):
+    if _is_too_late(schedule, latest, context.at):
         detail = f"seen {(context.at - latest) / 1000:.0f} s after the last of them"
         return (skip(schedule, timetable, context.at, _late_reason(latest, context), detail),)
     others_wait = _has_other_waiting_time(state, schedule, calendar)
@@ -189,7 +189,7 @@ def run_request(schedule: Schedule, timetable: Timetable, instant: int, context:
     )
 
 
-def is_too_late(schedule: Schedule, instant: int, at: int) -> bool:
+def _is_too_late(schedule: Schedule, instant: int, at: int) -> bool:
     due_since = _passed_over_at(schedule, instant) or instant
     return at - due_since > 1000 * schedule.plan.starting_deadline_seconds
 

@@ -19,7 +19,6 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from slimjobs.core.decide.schedules.calendar import Calendar
-from slimjobs.core.decide.schedules.firing import is_too_late
 from slimjobs.core.decide.schedules.moves import moved_to
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp
 from slimjobs.projections.schedules.tables import NEVER, Schedule
@@ -45,7 +44,7 @@ def first_listed(state: State, schedule: Schedule) -> int | None:
 
 def may_wait(state: State, schedule: Schedule) -> bool:
     """A fast test that is true for every schedule with a `waiting_time`, and for few others."""
-    is_in_time = schedule.missed_at != NEVER and not is_too_late(schedule, schedule.missed_at, state.at)
+    is_in_time = schedule.missed_at != NEVER and state.at <= _deadline(schedule, schedule.missed_at)
     return is_in_time or schedule.blocked_instant is not None or first_listed(state, schedule) is not None
 
 
@@ -62,9 +61,14 @@ def waiting_time(state: State, schedule: Schedule, calendar: Calendar, at: int) 
         return WaitingTime(listed, True, is_listed=True) if is_in_window and not will_be_taken_over else None
     was_refused = awaits_make_up(state, schedule)
     instant = schedule.missed_at if was_refused else blocked_instant(state, schedule)
-    if instant is None or instant > at or is_too_late(schedule, instant, at):
+    if instant is None or not instant <= at <= _deadline(schedule, instant):
         return None
     return WaitingTime(instant, was_refused)
+
+
+def _deadline(schedule: Schedule, instant: int) -> int:
+    """Unlike the deadline of a fire, it does not count from a move. Webhooks hear at once of a time that is too old."""
+    return instant + 1000 * schedule.plan.starting_deadline_seconds
 
 
 def blocked_instant(state: State, schedule: Schedule) -> int | None:
@@ -86,7 +90,7 @@ def expiry(state: State, schedule: Schedule) -> int | None:
         return None if schedule.is_paused and window else owed.waits_from + window + 1
     if schedule.missed_at == NEVER or owed.skip_notification is not SkipNotification.DEFERRED:
         return None
-    return schedule.missed_at + 1000 * schedule.plan.starting_deadline_seconds + 1
+    return _deadline(schedule, schedule.missed_at) + 1
 
 
 def give_up_expired(state: State, schedule: Schedule, at: int) -> tuple[MakeUpGivenUp, ...]:

@@ -78,8 +78,13 @@ class Scene:
 
     def assert_stuck(self, runs: LongRuns) -> None:
         """Wait until `/attention` names the active runs. They must have kept their slots, and other jobs must run."""
-        eventually(lambda: self.stuck_runs().keys() >= {*runs.active}, "/attention names the stuck runs")
-        assert "switch it off, and only then delete" in self.stuck_runs()[runs.retried]
+
+        # A second request could reach another node, whose response may be a second old.
+        def remedy() -> str | None:
+            stuck = self.stuck_runs()
+            return stuck[runs.retried] if stuck.keys() >= {*runs.active} else None
+
+        assert "switch it off, and only then delete" in eventually(remedy, "/attention names the stuck runs")
         assert [*map(self._status, (*runs.active, *runs.queued))] == ["Running"] * 3 + ["Queued"] * 2
         self.assert_runs_job()
 

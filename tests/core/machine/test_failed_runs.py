@@ -7,15 +7,18 @@ from slimjobs.core.decide import commands
 from slimjobs.core.decide.recovery import recover
 from slimjobs.core.machine.attention.missing_work import MissingWork
 from slimjobs.core.machine.stepping import at_once
+from slimjobs.core.node.event_feed.cursor import EventQuery
+from slimjobs.core.node.event_feed.filter import EventFilter, LogResolver
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Requeue
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunFailed, run_id_text
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, FailureUnlisted
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
 from slimjobs.projections.work import failed_run_folds, folds
 from tests.core.machine.support.alert_scene import AlertScene
+from tests.core.machine.support.subscriptions import events
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
 
 WEEK = 7 * DAY
@@ -519,3 +522,15 @@ def test_last_failure_is_the_one_item_before_and_after_the_upgrade(next_customer
     assert scene.state.undone == {}
     succeed(scene, next_customer)
     assert outcomes(scene) == [outcome]
+
+
+@pytest.mark.parametrize("job", ["dump", "undeclared"])
+def test_event_about_an_expired_failure_names_its_job(job):
+    scene = AlertScene(jobs={"dump": JOB, "default": JOB})
+    failed = scene.fail(scene.trigger(job=job))
+    scene.wait(DAY)
+    assert scene.state.job_of(failed) is None
+    scene.succeed(scene.trigger(job=job))
+    scene.wait(1)
+    [event] = events(scene, FailureUnlisted)
+    assert EventFilter(LogResolver(), EventQuery(job, viewer=ADMINISTRATOR)).select(event) == (event, job)

@@ -27,7 +27,7 @@ from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.queues.lanes import replaceable_runs
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
 from slimjobs.projections.schedules.inputs import effective_input
-from slimjobs.projections.state import Run, State, Version, pack_queued, queued_numbers, unpack_queued
+from slimjobs.projections.state import Run, State, Version, pack_queued, queued_numbers, unpack_queued, unpack_tombstone
 from slimjobs.projections.work import given_up_folds
 from slimjobs.projections.work.failed_runs import (
     LIST_LEVEL,
@@ -199,7 +199,7 @@ def note_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
     is_listed = name in state.failed_runs and state.failed_runs[name].find(Field.WORK, work.work)
     for owed in () if is_listed else owing:
         if owed.by_hand == run.run and owed.has(*LISTED_WITHOUT_KEY):  # it was to do a schedule's missing work
-            note_unlisted(state, failed, WorkOutcome.MERGED, owed.failure and owed.failure.run)
+            note_unlisted(state, name, failed, WorkOutcome.MERGED, owed.failure and owed.failure.run)
             return
     entry = _entry(work, failed, failed_at, run.admission)._replace(may_have_run=run.reason == runs.RECOVERED)
     _join(state, name, work, entry)
@@ -210,7 +210,7 @@ def note_failed_time(state: State, run: Run) -> None:
     name = state.versions[run.definition].name
     row = state.failed_runs.get(name)
     if row is not None:
-        _remove(state, row, row.find(Field.WORK, _work_of_run(state, run).work), WorkOutcome.MERGED, run.run)
+        _remove(state, name, row.find(Field.WORK, _work_of_run(state, run).work), WorkOutcome.MERGED, run.run)
         _drop_if_empty(state, name)
 
 
@@ -249,12 +249,12 @@ def _join(state: State, name: str, work: _Work, new: Failed) -> None:
     for earlier in map(row.at, same):
         merged, kept = (new, earlier) if earlier.instant > new.instant > 0 else (earlier, new)
         first = new.run if earlier.is_dropped and earlier.first == earlier.run else earlier.first  # it must have a run
-        note_unlisted(state, merged.run, WorkOutcome.MERGED, first)
+        note_unlisted(state, name, merged.run, WorkOutcome.MERGED, first)
         admission = max(earlier.admission, new.admission)
         new = kept._replace(first=first, since=min(earlier.since, new.since), admission=admission)
     for listed in () if same else map(row.at, _done_by(row, work)):
         if not listed.ends_with_any_success:  # it was a run by hand for listed work
-            note_unlisted(state, new.run, WorkOutcome.MERGED, listed.first)
+            note_unlisted(state, name, new.run, WorkOutcome.MERGED, listed.first)
             return
     row.remove(same)
     if work.event.external is True:  # such callers must not be able to push other entries out
@@ -295,12 +295,12 @@ def note_success(state: State, run: Run) -> None:
     for name in after_failure:
         follow_ups = state.failed_runs[name]
         positions = follow_ups.find(Field.WORK, _work_of_follow_up(work, on_failure=True))
-        _remove(state, follow_ups, positions, WorkOutcome.DONE, run.run)
+        _remove(state, name, positions, WorkOutcome.DONE, run.run)
         _drop_if_empty(state, name)
     if row is None:
         return
     done = [each for each in _done_by(row, work) if row.at(each).admission <= run.admission]
-    _remove(state, row, done, WorkOutcome.DONE, run.run)
+    _remove(state, version.name, done, WorkOutcome.DONE, run.run)
     if run.scheduled_at is None and (run.retry_of is None or run.requeues):
         row.succeeded_at = state.at
     present = state.present_definition(version)
@@ -393,21 +393,24 @@ def _give_up_positions(state: State, name: str, positions: list[int], reason: Gi
         if reason is GivenUp.DISMISSED:  # the history has the dismissal
             row.remove(positions)
         else:
-            _remove(state, row, positions, WorkOutcome.GIVEN_UP)
+            _remove(state, name, positions, WorkOutcome.GIVEN_UP)
         _drop_if_empty(state, name)
 
 
-def _remove(state: State, row: FailedRuns, positions: list[int], outcome: WorkOutcome, by: RunId | None = None) -> None:
+def _remove(state: State, name: str, positions: list[int], outcome: WorkOutcome, by: RunId | None = None) -> None:
+    row = state.failed_runs[name]
     for entry in map(row.at, positions):
         for run in dict.fromkeys((entry.run, entry.first)):
-            note_unlisted(state, run, outcome, by)
+            note_unlisted(state, name, run, outcome, by)
     row.remove(positions)
 
 
-def note_unlisted(state: State, run: RunId, outcome: WorkOutcome, by: RunId | None = None) -> None:
+def note_unlisted(state: State, name: str, run: RunId, outcome: WorkOutcome, by: RunId | None = None) -> None:
     """Has the leader tell the history, which then needs no rules of its own for the same work."""
     if state.level >= LIST_LEVEL:
-        state.unlisted.append(FailureUnlisted(run, outcome, "" if by is None else runs.run_id_text(by)))
+        tombstone = state.tombstones.get(run)
+        job = state.job_of(run) or (unpack_tombstone(tombstone).job if tombstone else name)
+        state.unlisted.append(FailureUnlisted(run, outcome, job, "" if by is None else runs.run_id_text(by)))
 
 
 def _give_up_count(state: State, name: str, reason: GivenUp) -> None:

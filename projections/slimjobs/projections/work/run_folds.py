@@ -302,7 +302,7 @@ def give_up_time(state: State, schedule: Schedule, instant: int, reason: GivenUp
     """Drops one unmet time, since nobody wants its work."""
     unmet = state.owed.by_id.get(schedule.schedule, Owed()).unmet_at(instant)
     if unmet is not None and unmet.run is not None and reason is not GivenUp.DISMISSED:
-        failed_run_folds.note_unlisted(state, unmet.run, WorkOutcome.GIVEN_UP)
+        failed_run_folds.note_unlisted(state, schedule.job, unmet.run, WorkOutcome.GIVEN_UP)
     with catch_up.giving_up(state, schedule, reason):
         state.owed.drop_time(schedule.schedule, instant)
 

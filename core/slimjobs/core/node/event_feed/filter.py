@@ -19,12 +19,16 @@ from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.faults import FaultEvent
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event, Record, type_name
+from slimjobs.eventlog.events.schedules import FailureUnlisted
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.rows import kind_of_cause
 from slimjobs.projections.runs.listing import oldest_tombstone, tombstone_of
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.visibility import external_of, is_private_run, may_touch
 from slimjobs.projections.state import State
+
+_AfterRun = run_events.OutputKept | NotificationDelivered | NotificationGivenUp | FailureUnlisted
+"""These events may come after their run has left, so they name its job."""
 
 
 class EventJob(NamedTuple):
@@ -80,8 +84,7 @@ class EventFilter:
             return VisibleEvent(run_events.RunsExpired(runs), query.job) if runs else None
         run = getattr(event, "run", None)
         job = _job_of_event(event) if run is None else self._resolver.job_of(run)
-        if job is None and isinstance(event, run_events.OutputKept | NotificationDelivered | NotificationGivenUp):
-            # These may come after their run has left.
+        if job is None and isinstance(event, _AfterRun):
             job = EventJob(event.job, private=True) if event.job else None
         if not query.all_jobs and not self._matches(job):
             return None

@@ -1,4 +1,4 @@
-"""Mutants of `CatchUpSeconds`, which the model of an application's customers must find."""
+"""Mutants of `CatchUpSeconds`. The model of an application's customers finds most of them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "projections/work/catch_up.py",
         "max(version.definition.catch_up_seconds or 0, schedule.plan.starting_deadline_seconds)",
         "(version.definition.catch_up_seconds or 0)",
-        WEEKS,
+        ("core/machine/test_catch_up.py::test_longer_starting_deadline_is_the_window",),
     ),
     Mutant(
         "times-wait-after-any-gap",

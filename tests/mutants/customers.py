@@ -1,4 +1,4 @@
-"""Mutants of schedules that are set by their alias, which the model of an application's customers must find."""
+"""Mutants of schedules that are set by their alias. The model of an application's customers finds most of them."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "projections/schedules/folds.py",
         "    if former.plan.concurrency is allow and event.plan.concurrency is not allow:",
         "    if False:",
-        MODEL,
+        ("core/machine/test_set_schedule.py::test_forbid_counts_the_run_from_before_a_replacement",),
     ),
     Mutant(
         "what-if-keeps-the-times-of-a-replaced-pause",

@@ -210,8 +210,10 @@ def test_leadership_ends_on_remaining_node() -> None:
     assert_converged(world)
     scale(led_by(world, "node-2"), 1)
     world.run_for(5)
+    term = leader_of(world).raft.term
     end_all_but_the_first(world)
     assert world.request("node-0", trigger(1)) == commands.RunsAccepted((run_of(1),))
+    assert leader_of(world).raft.term == term + 1
 
 
 def test_unexpected_node_serves_until_it_stops() -> None:

@@ -44,7 +44,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "http/routes/runs/run_actions.py",
         "refusal = refuse_group_retry(source)",
         "refusal = None",
-        CALLERS,
+        ("simulation/rest/test_callers.py::test_group_is_not_retried_while_a_retry_of_its_item_is_under_way",),
     ),
     Mutant(
         "rest-bulk-action-ignores-the-role",

@@ -281,3 +281,19 @@ def test_failed_group_and_its_items_are_retried_once(request):
     callers.retry_failures("admin", None, lost=0)
     callers.advance(300)
     callers.attempts_obey_the_rules()
+
+
+def test_group_is_not_retried_while_a_retry_of_its_item_is_under_way(request):
+    """Few drawn sequences retry an item and then its group."""
+    callers = Callers()
+    request.addfinalizer(callers.teardown)
+    callers.start(seed=0)
+    callers.set_exit_codes([1])
+    callers.advance(600)
+    callers.attempts_obey_the_rules()
+    admin = callers.clients["admin"]
+    group = callers.runs("admin", "batch")[-1]
+    admin.retry(next(run for run in callers.runs("admin", "work")[::-1] if run.group == group.id))
+    assert not is_accepted(partial(admin.retry, group), 409)
+    callers.advance(300)
+    callers.attempts_obey_the_rules()

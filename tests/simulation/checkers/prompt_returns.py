@@ -5,6 +5,7 @@ That needs a scheduled failure for which waiting would not help. Take a job with
     the nightly run fails                               at once, since that schedule is not due within the hour
     the hourly run fails, or a triggered one            not at once
     the hourly run fails, with `CatchUpSeconds`         at once, since the next run does not replace it
+    the same, after its schedule was removed            at once
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemov
 from slimjobs.eventlog.events.faults import FaultMessageQueued
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import ScheduleAdded, ScheduleId
+from slimjobs.eventlog.events.schedules import ScheduleAdded, ScheduleId, ScheduleRemoved
 from tests.simulation.checkers.schedule_checker import NEVER, ScheduleChecker
 
 DUE_SOON_MS: Final = 3_600_000
@@ -34,6 +35,8 @@ class PromptReturns:
         self._with_scheduled_failure: set[str] = set()
         """The jobs of which a scheduled run has failed since their fault last ended."""
         self._ended_failures: set[RunId] = set()
+        self._with_catch_up: set[str] = set()
+        self._with_removed_schedule: set[str] = set()
         self._allowed: set[tuple[str, int]] = set()
         """Each job whose failure may return at once, with the time of the message in ms."""
 
@@ -46,10 +49,15 @@ class PromptReturns:
             match event:
                 case DefinitionDeclared(name=job, definition=definition):
                     self._starts[job] = {*definition.on_success, *definition.on_failure, *definition.group_of}
+                    self._with_catch_up.discard(job)
+                    if definition.catch_up_seconds:
+                        self._with_catch_up.add(job)
                 case DefinitionRemoved(name=job):
                     del self._starts[job]
                 case ScheduleAdded(schedule, job):
                     self._job_of_schedule[schedule] = job
+                case ScheduleRemoved(schedule):
+                    self._with_removed_schedule.add(self._job_of_schedule[schedule])
                 case runs.RunEnqueued(run, job) if event.scheduled_at is not None:
                     self._job_of_scheduled_run[run] = job
                 case runs.RunFailed(run, reason) if reason != runs.CANCELLED and run in self._job_of_scheduled_run:
@@ -72,6 +80,8 @@ class PromptReturns:
             failures = self._checker.work.failures(schedule) - self._ended_failures
             if failures and (self._checker.window_ms(schedule) or not self._is_due_soon(schedule, at_ms)):
                 return True
+        if job in self._with_scheduled_failure & self._with_catch_up & self._with_removed_schedule:
+            return True
         starting = self._unpaused_schedules(self._with_starters({job}))
         is_rarely_started = bool(starting) and not any(self._is_due_soon(each, at_ms) for each in starting)
         return is_rarely_started and job in self._with_scheduled_failure

@@ -52,7 +52,7 @@ class MissingWork:
     def losses(self):
         """All that have ever joined the list, oldest first."""
         found = (self._loss(*each) for each in (*self._failures(), *self._skips(), *self._dropped_follow_ups()))
-        joined = (each for each in found if each.at < each.ended_at and each.at <= self.now)
+        joined = (each for each in found if each.at < each.done_at and each.at <= min(each.given_up_at, self.now))
         return sorted(joined, key=lambda loss: loss.at)
 
     @cached_property
@@ -116,6 +116,7 @@ class MissingWork:
             ends += (run.end for run in successes if run.end > since)
             ends.append(self.facts.after_outages(at + RETENTION, EXPIRY_DELAY))
             is_sure &= not at + RETENTION - SLACK < min(self.now, done_at, *ends)
+        is_sure &= at < min(ends)  # a removal at the end of an outage may come just after the skip
         return Loss(piece, cause, at, is_sure, done_at, min(ends))
 
     def _does(self, run, piece, started):

@@ -67,7 +67,10 @@ def waiting_time(state: State, schedule: Schedule, calendar: Calendar, at: int) 
 
 
 def _deadline(schedule: Schedule, instant: int) -> int:
-    """Unlike the deadline of a fire, it does not count from a move. Webhooks hear at once of a time that is too old."""
+    """Until when a skipped time may be made up. It counts from the time itself, even if a move has made that due later.
+
+    Webhooks are told at once about a skipped time that is too old. Their handler may run it, so the leader must not.
+    """
     return instant + 1000 * schedule.plan.starting_deadline_seconds
 
 

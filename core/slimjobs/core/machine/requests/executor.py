@@ -177,7 +177,10 @@ class CommandExecutor:
         return dry_run_of(journal.state, query.trigger, decision, journal.observed, now.wall_ms)
 
     def _refuse_repetition_after_jump(self, command: Command, now: Now) -> OutcomeUnknown | None:
-        """A repeated command must undo no recent change. Just after a jump of the clock, such a change looks old."""
+        """Refuse a repeated command if the clock has just jumped ahead.
+
+        Its decision looks for recent changes, so that it does not undo them. After a jump, those changes look old.
+        """
         jumped_ns = self._reports.jumped_ahead_ns
         if jumped_ns is None or now.monotonic_ns - jumped_ns > REPEATED_WITHIN_MS * 1_000_000:
             return None

@@ -44,6 +44,15 @@ def test_times_beyond_the_list_may_have_run_too(monkeypatch):
     assert row.unknown_count == 16
 
 
+def test_time_beyond_the_list_counts_once_although_its_make_up_is_unfinished(monkeypatch):
+    monkeypatch.setattr(owed, "MAX_ENTRIES", 0)
+    scene = CatchUpScene()
+    scene.down_until(22)
+    assert set(scene.queued_days()) & set(range(15, 23))
+    days = range(15, 31)
+    assert restored(scene, days[-1]).owed.by_id[ACME].unknown_count == len(days)
+
+
 def test_without_the_key_a_failed_time_may_have_run_but_the_skipped_ones_are_not_owed():
     scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=None))
     scene.until(15, 10)

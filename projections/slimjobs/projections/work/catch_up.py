@@ -139,7 +139,7 @@ def note_lost_events(state: State) -> None:
             owed.waits_from = None
             owed.skip_notification = SkipNotification.RELEASED
         if state.level >= EVERY_TIME_LEVEL and keeps_list(state, schedule):
-            pending = {each.instant for each in owed.pending() if not each.is_settled}
+            pending = {each.instant for each in owed.pending() if not (each.is_settled or owed.is_counted(each))}
             if unlisted := [Unmet(each, Cause.UNKNOWN) for each in sorted(pending) if owed.unmet_at(each) is None]:
                 list_unmet(state, schedule, unlisted)
         if state.level >= EVERY_TIME_LEVEL and (owed.packed_unmet or keeps_list(state, schedule)):

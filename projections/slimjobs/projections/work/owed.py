@@ -228,10 +228,12 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         listed = {instant for instant, cause in unmet if cause != Cause.UNLISTED}
         return sorted(listed.union(instant for instant, _, _ in _PENDING.iter_unpack(pending)))
 
-    def is_among_unlisted(self, instant: int) -> bool:
-        """Whether this time has no entry, and lies between the first and the last unlisted one."""
-        unlisted = self.unlisted
-        return unlisted is not None and unlisted.first <= instant <= unlisted.last and self.unmet_at(instant) is None
+    def is_counted(self, pending: Pending) -> bool:
+        """Whether this run repairs an unlisted time. Listing that time would count it twice."""
+        unlisted, instant = self.unlisted, pending.instant
+        if unlisted is None or pending.claim == Claim.DUE:
+            return False
+        return unlisted.first <= instant <= unlisted.last and self.unmet_at(instant) is None
 
     def ends_of_missing(self, since: int, until: int) -> list[int]:
         """The first and the last missing time of this period that have entries, and the ends of the unlisted ones."""

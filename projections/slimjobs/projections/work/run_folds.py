@@ -226,8 +226,7 @@ def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) ->
     schedule_id, pending = taken
     note_incident(state, state.schedules.by_id[schedule_id], pending.instant, pending.instant)
     owed = state.owed.by_id.get(schedule_id, Owed())
-    is_counted = pending.claim != Claim.DUE and owed.is_among_unlisted(pending.instant)  # its repair has failed
-    if not (pending.is_settled or is_counted):
+    if not (pending.is_settled or owed.is_counted(pending)):
         is_recovered = run.reason == runs.RECOVERED and state.level >= LIST_LEVEL
         is_from_backup = is_recovered or run.enqueued_at < owed.restored_at  # the former cluster may have finished it
         unmet = _to_unmet(state, schedule_id, pending, Cause.UNKNOWN if is_from_backup else Cause.FAILED, run)

@@ -49,6 +49,11 @@ class Judge:
         """The last run of each piece that has neither succeeded nor is under way."""
         return [runs[-1] for runs in self.pieces() if all(run.has_ended and not run.succeeded for run in runs)]
 
+    def groups_with_item_under_way_outside(self):
+        """The ids of the groups whose retry is refused, since one of their items has an unfinished retry of its own."""
+        pieces = (runs for runs in self.pieces() if not (runs[-1].has_ended or runs[-1].group))
+        return {run.group for runs in pieces for run in runs} - {None}
+
     def check(self):
         seen = len(self.attempts)
         self.runs = {run.id: run for run in reversed(list(self._simulation.client.runs()))}

@@ -217,9 +217,11 @@ class Callers(RuleBasedStateMachine):
     @rule(caller=operators, job=st.sampled_from(OPERATED), lost=st.integers(0, 1))
     def retry_missing(self, caller, job, lost):
         client = self.clients[caller]
+        blocked = self.judge.groups_with_item_under_way_outside()
         with self.losing_responses(lost):
-            assert not client.retry_missing(job=job).refused
-        assert {item.state for item in client.missing(job=job)} <= {"UnderWay"}
+            refused = client.retry_missing(job=job).refused
+        assert refused.keys() <= blocked
+        assert {item.state for item in client.missing(job=job) if item.id not in refused} <= {"UnderWay"}
 
     # Stopping -------------------------------------------------------------------------------------------------------
 
@@ -295,5 +297,7 @@ def test_group_is_not_retried_while_a_retry_of_its_item_is_under_way(request):
     group = callers.runs("admin", "batch")[-1]
     admin.retry(next(run for run in callers.runs("admin", "work")[::-1] if run.group == group.id))
     assert not is_accepted(partial(admin.retry, group), 409)
+    callers.attempts_obey_the_rules()
+    callers.retry_missing("admin", "batch", lost=0)
     callers.advance(300)
     callers.attempts_obey_the_rules()

@@ -109,7 +109,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "time-that-was-not-due-replaces-the-old-one",
         "core/work/due_times.py",
-        "(self._has_run(other) or self._counts(other))",
+        "(self._run_stands_for_day(other) or self._counts(other))",
         "True",
         REPAIRS,
     ),

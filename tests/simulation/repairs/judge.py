@@ -109,8 +109,8 @@ class Customer:
                     yield due
 
     def times_with_work(self):
-        """Including those that were never due."""
-        for work in self.ledger:
+        """Including those that were never due. Without the failures outside the present bounds."""
+        for work in (each for each in self.ledger if self.plan.includes(each.day) or not self.lacks(each)):
             for _, plan in self.plans:
                 yield from (each for each in plan.times(work.at - DAY, work.at) if each[:2] == (work.at, work.day))
 

@@ -45,8 +45,9 @@ class DueTime(NamedTuple):
 
 
 class DueTimes:
-    """`with_runs` are the instants that have a run. `skip_reason` gives None if the service does not know it.
+    """`with_runs` are the instants that have a run, and `needs_run` tells whether these runs have failed.
 
+    `skip_reason` gives None if the service does not know it.
     The `owed` instants count whatever the calendar says. A move may have passed over one that was never due.
     """
 
@@ -54,6 +55,7 @@ class DueTimes:
         self,
         schedule: SchedulePast,
         with_runs: Collection[int],
+        needs_run: Callable[[int], bool],
         skip_reason: Callable[[int], str | None],
         now: int,
         complete_from: int,
@@ -61,6 +63,7 @@ class DueTimes:
     ) -> None:
         self._schedule = schedule
         self._with_runs = {*with_runs, *owed}
+        self._needs_run = needs_run
         self._owed = owed
         self._skip_reason = skip_reason
         self._now = now
@@ -99,10 +102,9 @@ class DueTimes:
     def _reason_to_leave_out(self, time: DueTime, span: Span) -> LeftOut | None:
         if time.instant in self._owed:
             return None
-        timetable = self._timetable(time.recurrence)
         if not span.is_added:
             return LeftOut.BEFORE_ADDITION
-        if not timetable.first_ms <= time.instant <= timetable.last_ms:
+        if not self._is_within_bounds(time):
             return LeftOut.OUT_OF_BOUNDS
         if span.is_paused and time.instant >= self._complete_from:  # before a gap, it may have been in any state
             return LeftOut.DURING_PAUSE
@@ -113,6 +115,10 @@ class DueTimes:
         ):
             return LeftOut.SKIPPED_BY_FORBID
         return None
+
+    def _is_within_bounds(self, time: DueTime) -> bool:
+        timetable = self._timetable(time.recurrence)
+        return timetable.first_ms <= time.instant <= timetable.last_ms
 
     def is_past_without_run(self, instant: int) -> bool:
         is_undecided = instant > self._now or 0 <= self._schedule.next_due <= instant
@@ -130,14 +136,17 @@ class DueTimes:
     def _has_run(self, time: DueTime) -> bool:
         return time.instant in self._with_runs and self.time_at(time.instant) == time
 
+    def _run_stands_for_day(self, time: DueTime) -> bool:
+        """A run has done its day even if new bounds exclude its time. But if it has failed, it must not be retried."""
+        return self._has_run(time) and (self._is_within_bounds(time) or not self._needs_run(time.instant))
+
     def counterparts(self, time: DueTime) -> Iterator[DueTime]:
         """The times of the schedule's other plans that count for the same day, week or month, or have a run."""
         for recurrence in self._recurrences:
             if recurrence != time.recurrence:
-                # A run has done its day even if new bounds exclude its time.
                 instant = counterpart(time.instant, timetable_of(time.recurrence), timetable_of(recurrence))
                 other = None if instant is None else DueTime(instant, recurrence)
-                if other is not None and (self._has_run(other) or self._counts(other)):
+                if other is not None and (self._run_stands_for_day(other) or self._counts(other)):
                     yield other
 
     def was_left_out(self, time: DueTime) -> bool:

@@ -274,7 +274,14 @@ class _Planner:
         with_runs = {*self.runs[schedule].successes, *self.runs[schedule].by_instant}
         owed = self._owed(schedule.id) if schedule.catches_up and schedule.is_moved else ()
         skip_reason = partial(self._reason_unless_owed, schedule)
-        return DueTimes(schedule, with_runs, skip_reason, self._period.now, self._service.complete_from(), owed)
+        needs_run = partial(self._needs_run, schedule)
+        now, complete_from = self._period.now, self._service.complete_from()
+        return DueTimes(schedule, with_runs, needs_run, skip_reason, now, complete_from, owed)
+
+    def _needs_run(self, schedule: SchedulePast, instant: int) -> bool:
+        runs = self.runs[schedule]
+        planned = plan_instant(instant, runs.by_instant.get(instant, ()), schedule, complete_from=0)
+        return planned.needs_run and instant not in runs.successes
 
     @cached_property
     def _skips(self) -> Mapping[str, list[tuple[int, int, str]]]:

@@ -75,6 +75,31 @@ def test_old_time_is_left_out_until_the_new_one_fails_and_then_only_that_is_made
 
 
 @both_forms
+def test_failed_new_time_after_a_new_end_is_not_retried_for_the_old_one(start, name):
+    app = start()
+    app.subscribe("acme", "0 6 * * TUE")
+    app.outage(DAY)
+    app.subscribe("acme", "0 6 * * FRI")
+    app.fail("acme")
+    app.advance(3 * DAY)
+    app.fail()
+    app.subscribe("acme", "0 6 * * FRI", NotAfter="2030-01-03")
+    assert make_up(app, name, 1, 6) == ["01T06:00+00:00 missed"]
+    assert dates(app) == [1]
+
+
+def test_failed_old_time_before_a_new_start_is_not_retried_for_the_new_one(start):
+    app = start()
+    app.subscribe("acme", "0 6 * * TUE")
+    app.fail("acme")
+    app.advance(4 * DAY)
+    app.fail()
+    app.subscribe("acme", "0 6 * * FRI", NotBefore="2030-01-02")
+    assert make_up(app, "report/acme", 2, 6) == ["04T06:00+00:00 missed"]
+    assert dates(app) == [4]
+
+
+@both_forms
 def test_new_time_within_a_pause_does_not_replace_the_old_one(start, name):
     app = start()
     app.subscribe("acme")

@@ -130,13 +130,25 @@ class Customers:
             counts = {row.definition: row.missing_times for row in gauges.definitions}
             self.gauge = counts.get(JOB)
             if self.gauge is not None:
-                faults.check_gauge(JOB, self.missing_items(), self.gauge)
+                own, shared = self._own_and_shared_items()
+                faults.check_gauge(JOB, own, self.gauge)
+                faults.check_count_of_default(JOB, shared, counts.get("default"))
             elif JOB in counts:
-                faults.check_gauge_of_default(JOB, self.missing_items(), counts["default"])
+                faults.check_count_of_default(JOB, self.missing_items(), counts["default"])
         attention = yield from self._ask(ShowAttention((), (), **ADMINISTRATOR.as_fields()))
         if attention is not None:
             faults.check_list(JOB, self.missing_items())
-            faults.check_entries(JOB, self.missing_items(), attention.entries)
+            own, shared = self._own_and_shared_items()
+            faults.check_entries(JOB, own, attention.entries)
+            of_default = (each for each in attention.entries if each.job == "default" and each.is_fault)
+            faults.check_count_of_default(JOB, shared, sum(each.missing for each in of_default))
+
+    def _own_and_shared_items(self):
+        """While the job is removed, its items without a schedule belong to `Default`."""
+        is_removed = JOB not in self._world.consistency.state.current
+        items = self.missing_items()
+        shared = [each for each in items if is_removed and not each.schedule]
+        return [each for each in items if each not in shared], shared
 
     def missing_items(self):
         """As of the committed log."""

@@ -67,11 +67,11 @@ class FaultChecker:
         if self._check_count(job, items, count, "the gauge"):
             self._catch_up.count_case("gauges compared exactly")
 
-    def check_gauge_of_default(self, job, items, count):
+    def check_count_of_default(self, job, items, count):
         """It has the items of a removed job, beside those of other names."""
         self._checked.count(Invariant.MISSING_TIMES)
         own = sum(each.state != "Paused" for each in items)
-        assert count >= own, f"{job} has no gauge, and that of default counts {count} of its {own} items"
+        assert (count or 0) >= own, f"{job} is removed, and default counts {count} of its {own} items"
 
     def check_entries(self, job, items, entries):
         """`entries` are all of `GET /attention`."""

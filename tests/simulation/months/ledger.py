@@ -101,9 +101,9 @@ class Ledger:
         return [run for run in self.runs if run.work == schedule.name and time in (None, run.time)]
 
     def was_missed(self, schedule, time):
-        """After an outage only the latest time fires, and only within its deadline."""
+        """After an outage only the latest time fires, and only within its deadline. One at its very start has fired."""
         for outage in self.facts.outages:
-            if time in outage:
+            if outage.start < time < outage.end:
                 return max(schedule.times(outage.end)) > time or outage.end - time > schedule.starting_deadline
         return False
 

@@ -88,8 +88,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "plan-ignores-the-present-bounds",
         "core/work/due_times.py",
-        "if not timetable.first_ms <= time.instant <= timetable.last_ms:",
-        "if not timetable.first_ms <= time.instant:",
+        "return timetable.first_ms <= time.instant <= timetable.last_ms",
+        "return timetable.first_ms <= time.instant",
         INCIDENTS,
     ),
     Mutant(

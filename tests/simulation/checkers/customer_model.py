@@ -287,6 +287,7 @@ class Customer:
             self.waiting = None
         if before is None or after is None or before.report.timing != after.report.timing:
             self.left_out = set()
+            self.ever_left_out = {instant: each for instant, each in self.ever_left_out.items() if instant <= at}
         if before is not None and after is not None and before.report.input != after.report.input:
             self.input_changed_at = at
 

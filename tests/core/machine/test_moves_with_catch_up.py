@@ -69,6 +69,23 @@ def test_refused_month_that_was_passed_over_is_either_made_up_or_left_to_a_handl
     assert scene.states() == ["Missing"] * notifications
 
 
+def test_time_that_was_left_to_a_handler_is_not_made_up_behind_an_earlier_one_that_a_move_passes_over():
+    """In Tokyo, 00:30 on the 16th comes before the missed time of the 15th. The edit also makes the window longer."""
+    scene = CatchUpScene((), job=replace(CATCHING_UP, catch_up_seconds=HOUR, number_parallel_job=1, max_queued_jobs=1))
+    moved(scene, "30 23 * * *")
+    scene.down_until(16, 10)
+    scene.trigger("active")
+    scene.trigger("queued")
+    scene.wait(600)
+    assert len(scene.skip_notifications()) == 1
+    subscribe(scene, replace(daily("acme", "30 0 * * *"), time_zone="Asia/Tokyo", starting_deadline_seconds=72 * HOUR))
+    scene.wait(10)
+    scene.work_off()
+    scene.wait(600)
+    assert (scene.queued_days(), len(scene.skip_notifications())) == ([], 2)
+    assert scene.states() == ["Missing"] * 2
+
+
 def test_paused_schedule_makes_up_no_time_that_a_move_passes_over():
     scene = CatchUpScene()
     scene.until(15, 8.5)

@@ -82,7 +82,13 @@ class Backlog:
         if too_old:
             too_old |= {each for each in self.expired(at) if each < instants[0]}
             self.give_up(too_old, "after a long gap" if is_long_gap else "beyond the window")
+        if any(self._has_stopped_waiting(each) for each in self.missing if each > instants[-1]):
+            self.give_up(self.waiting & set(instants), "before a time that no longer waits")
         self._fit_list()
+
+    def _has_stopped_waiting(self, instant):
+        runs = self._customer.times[instant].runs
+        return self.missing[instant] == "Skipped" and instant not in self.waiting | self.counted and not runs
 
     def skip_until_restore(self, instants):
         for instant in instants:

@@ -31,6 +31,8 @@ def notify_of_skip(state: State, event: ScheduleSkipped, given_up: Sequence[Unme
         return  # from that level on, the list of missing work also needs to know when the leader gives the time up
     if event.instants:
         _notify_of_times_that_do_not_wait(state, event, given_up)
+        if owed is not None and not event.waiting and state.level >= LIST_LEVEL and awaits_make_up(state, schedule):
+            owed.skip_notification = SkipNotification.RELEASED  # a handler may run it now, so the leader must not
     elif owed is not None and state.level >= DEFERRED_SKIP_LEVEL and awaits_make_up(state, schedule):
         owed.skip_notification = SkipNotification.DEFERRED
     else:

@@ -281,6 +281,13 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         """Whether the leader will make this time up, if it has no unfinished run."""
         return unmet.instant >= (self.waits_from or END_OF_TIME) and unmet.cause in _MAY_WAIT and unmet.run is None
 
+    def no_longer_waiting(self, after: int) -> Iterator[int]:
+        """The later times that have no run and do not wait. They would wait again if the time `after` began to wait."""
+        for each in entries.unpack(self.packed_unmet, after + 1):
+            has_run = each.run is not None or self.runs_for(each.instant)
+            if each.cause in _MAY_WAIT and not has_run and not self.waits(each):
+                yield each.instant
+
     def count_unknown_without_run(self) -> int:
         """How many listed times may have run, and have no unfinished run."""
         if not self.has(Cause.UNKNOWN):

@@ -60,14 +60,14 @@ def completed(state: State, schedule: Schedule, event: _Event, calendar: Calenda
     listed = instants if len(instants) == event.count else instants[1:]
     oldest_in_window = at - window_ms(state, schedule)
     waiting = sum(each >= oldest_in_window for each in listed)
-    if state.owed.by_id.get(schedule.schedule, Owed()).entry_count:
+    owed = state.owed.by_id.get(schedule.schedule, Owed())
+    if owed.entry_count:
         waiting = min(waiting, room - 1)  # if these times fill the list, one entry must count the earlier ones
-    return replace(
-        event,
-        instants=instants,
-        waiting=waiting if is_gap_caught_up(state, schedule, event.first, at) and not is_by_restore else 0,
-        instead_of=taken_over(state, schedule, schedule.plan, calendar, event.first, event.last),
-    )
+    moved = taken_over(state, schedule, schedule.plan, calendar, event.first, event.last)
+    # A move to another zone can pass over an instant before a missing one, which a handler may already have run.
+    revives_later_time = any(each not in moved for each in owed.no_longer_waiting(after=event.last))
+    may_wait = is_gap_caught_up(state, schedule, event.first, at) and not is_by_restore and not revives_later_time
+    return replace(event, instants=instants, waiting=waiting if may_wait else 0, instead_of=moved)
 
 
 def _last_instants(timetable: Timetable, event: ScheduleSkipped, limit: int) -> tuple[int, ...]:

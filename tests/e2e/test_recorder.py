@@ -19,7 +19,7 @@ def job(revision: int, run: str, uid: str, *, suspend: bool, cluster: str = OURS
 
 def pod(revision: int, run: str, uid: str, phase: str, change: str = "MODIFIED") -> ObjectVersion:
     metadata = {"uid": uid, "labels": {CLUSTER: OURS, RUN: run, JOB: "fibonacci"}}
-    return ObjectVersion(revision, "Pod", change, {"metadata": metadata, "status": {"phase": phase}})
+    return ObjectVersion(revision, "Pod", change, {"metadata": metadata, "spec": {}, "status": {"phase": phase}})
 
 
 def check(*versions: ObjectVersion, **deleted: int) -> None:

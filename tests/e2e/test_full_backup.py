@@ -78,6 +78,7 @@ def fill(member, shift):
         "/runs/status": [f"/runs/status?id={','.join(run for _, run in listed)}"],
         "/runs/{id}/comparison": [f"/runs/{failed}/comparison"],
         "/runs/{id}/logs": [f"/runs/{failed}/logs"],
+        "/missing": [f"/missing?job={job}" for job in JOBS if job != LOAD],
         "/stats": [f"/stats?from={hour - 3_600_000}&to={hour + 3_600_000}"],
         "/changes": [f"/changes?to={now}"],
         "/jobs/at": [f"/jobs/at?time={now}"],
@@ -106,7 +107,18 @@ def subtract_load(overview):
 
 
 def is_about_load(item):
-    return isinstance(item, dict) and LOAD in (item.get("Job"), item.get("Name"))
+    return item == LOAD or (isinstance(item, dict) and LOAD in (item.get("Job"), item.get("Name")))
+
+
+def expect_failure_to_be_unknown(expected):
+    """The lost cluster may have done the failed run's work after the backup, so the answers about it change."""
+    missing = expected["/missing?job=fail"]
+    [item] = missing["Items"]
+    item |= {"MayHaveRun": True, "Detail": "exit 3; it may have run before a restore"}
+    missing["Unknown"] = 1
+    [fault] = (each for each in expected["/attention"] if each["Job"] == "fail")
+    fault["Text"] += "; its work may have run before a restore"
+    fault["Remedy"] = "check whether the work was done: slimjobs missing fail"
 
 
 def answers(member, paths):
@@ -209,6 +221,7 @@ def test_answers_are_equal_after_the_loss_of_all_volumes(tmp_path):
         done = slimjobs(*shlex.split(problem.partition("If that cluster is gone: slimjobs ")[2]))
         assert done.returncode == 0, done.stderr
         nodes.until(lambda: not any(each.get("/jobs/status")["Problems"] for each in nodes), "the old jobs are gone")
+        expect_failure_to_be_unknown(expected)
         for member in nodes:
             found = answers(member, paths)
             failed_run = found[paths["/runs/{id}"][0]]

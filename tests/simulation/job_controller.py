@@ -30,6 +30,8 @@ class Pod(enum.Enum):
 
 KILL_AT_MS = 1 << 50  # no simulated pod outlasts its grace period
 LATE_WARNING = "the kubelet stopped it"
+LATEST_EVENTS_KEPT = 56  # a warning that is older is recorded again
+ATTEMPT_EVENTS = runs.PodChosen | runs.AttemptStarted | runs.AttemptEnded | runs.ImageNotPulled | runs.ImageWaitEnded
 
 
 class GatedJob(msgspec.Struct):
@@ -66,12 +68,15 @@ class JobController(FaultyOrchestrator):
         self._chosen: set[str] = set()
         self._stopping: set[runs.RunId] = set()
         self._lacking_warning: set[runs.RunId] = set()
+        self._events_since_warning: dict[runs.RunId, int] = {}
         self._reported_late: set[runs.RunId] = set()
         self._finished: set[runs.RunId] = set()
 
     def read(self, record: Record) -> None:
         """Check a committed record."""
         for event in record.events:
+            if isinstance(event, ATTEMPT_EVENTS) and event.run in self._events_since_warning:
+                self._events_since_warning[event.run] += 1
             match event:
                 case runs.RunStopping(run) | runs.ImageGivenUp(run):
                     self._stopping.add(run)
@@ -85,8 +90,10 @@ class JobController(FaultyOrchestrator):
                     self._reported_late.remove(run)
                 case runs.RunWarned(run):
                     self.checked.count(Invariant.ONE_POD)
-                    assert run in self._lacking_warning, "a run is warned twice, or without a cause"
-                    self._lacking_warning.remove(run)
+                    is_dropped = self._events_since_warning.get(run, 0) >= LATEST_EVENTS_KEPT
+                    assert run in self._lacking_warning or is_dropped, "a run is warned twice, or without a cause"
+                    self._lacking_warning.discard(run)
+                    self._events_since_warning[run] = 0
                 case runs.RunSucceeded(run) if run in self._lacking_warning:
                     self.checked.count(Invariant.ONE_POD)
                     raise AssertionError("a run with two pods succeeds without a warning")

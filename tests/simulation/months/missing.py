@@ -143,7 +143,8 @@ class MissingWork:
             return {"UnderWay"}
         schedule = ledger.schedule_of(last.piece)
         may_go_on = any(run not in ledger.final_failures[0] for run in later[-1:]) or ledger.final_failures[1]
-        may_be_queued = self.job.repaired_at >= last.at or (schedule and ledger.queued(schedule))
+        repairable_at = last.piece.time if last.cause == "Skipped" else last.at  # also between two adjoining outages
+        may_be_queued = self.job.repaired_at >= repairable_at or (schedule and ledger.queued(schedule))
         will_be_made_up = self.job.catches_up and last.cause == "Skipped"
         may_follow = self.parent and self.parent.running
         return {"Missing", "UnderWay"} if may_go_on or may_be_queued or will_be_made_up or may_follow else {"Missing"}

@@ -156,8 +156,12 @@ class Callers(RuleBasedStateMachine):
         self.advance(60)
         self.outage(3600 + (100 - self.simulation.now.timestamp()) % 600)  # a lost pause is listed for an hour
         self.attempts_obey_the_rules()
-        for job in (*self.programs, "batch", "after"):
+        for job in (*self.programs, "after"):
             assert not admin.retry_missing(job=job).refused
+        if refused := admin.retry_missing(job="batch").refused:
+            assert all("a retry of it or of one of its items has not ended" in why for why in refused.values())
+            self.advance(600)
+            assert not admin.retry_missing(job="batch").refused
         self.advance(450)
         assert self.attention.faults() == []
 

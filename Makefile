@@ -1,8 +1,8 @@
-# Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
+# Needs only Python 3.15+, pip, make and a C library. Everything else is installed from the lock files, by hash.
 # `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm, datefudge and promtool (package prometheus),
 # and for container jobs busybox-static, docker-registry, containernetworking-plugins, iptables, procps and uidmap.
-# It, `make e2e-oldest` and `make test-newest` need micromamba. `make e2e-kubelet` needs that too, root, and the
-# packages that it names. `make e2e-host` needs Debian, root, user-mode-linux, mmdebstrap and e2fsprogs.
+# It and `make e2e-oldest` need micromamba. `make e2e-kubelet` needs that too, root, and the
+# packages that it names. `make e2e-host` needs Debian, root, micromamba, user-mode-linux, mmdebstrap and e2fsprogs.
 # `make dist` needs git and micromamba, and `make lint-workflow` micromamba. `make test-docs` needs chromium.
 # `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2,
 # `containers` what `make e2e` needs, and `processes-guest` what `make e2e-host` needs.
@@ -17,7 +17,7 @@
 # Other targets:
 #   make bench            measure the figures of docs/performance.md and docs/development/benchmarks.md   (ARGS="SECTION ...")
 #   make test-slow        run the tests that are marked `slow`
-#   make test-newest      test the wheel on the newest Python, with the newest dependencies that it allows
+#   make test-newest      test the wheel with the newest dependencies that it allows
 #   make test-future      run the tests that are marked `dated`, 20 years from now   (needs datefudge)
 #   make test-release     run the tests that are marked `release_check`
 #   make release-check    run what CI leaves out: test-release, sim, mutants, linearizability, memory-search, e2e-oldest, e2e-kubelet, e2e-host, and test-newest with the recipes
@@ -40,7 +40,7 @@
 #   make clean            remove the virtual environment, builds and caches, but not ./data
 #
 # TESTS="FILE ..." limits test-slow, test-docs, dist and e2e to these tests. `.ci/run` does that for the gate and the areas.
-# PYTHON=... selects the interpreter, VENV=... the virtual environment: make test PYTHON=python3.13 VENV=.venv-3.13
+# PYTHON=... selects the interpreter, VENV=... the virtual environment: make test PYTHON=/opt/bin/python3.15 VENV=.venv-other
 
 .SHELLFLAGS := -eu -c
 .DELETE_ON_ERROR:
@@ -51,9 +51,8 @@ unexport PYTHONDONTWRITEBYTECODE
 
 VENV ?= .venv
 BIN := $(VENV)/bin
-# The oldest Kubernetes that the chart's kubeVersion allows, and the newest Python that is tested.
+# The oldest Kubernetes that the chart's kubeVersion allows.
 OLDEST := 1.30.3
-NEWEST_PYTHON := 3.15
 
 # The rules that install the environment and the tools, and `make lock`.
 include tools.mk
@@ -98,8 +97,8 @@ test-future: $(VENV)/.tools
 
 # Users install without the lock files, so this does too; only the test tools have their locked versions. Without the
 # source folders on pytest's path, the tests import the installed wheel.
-test-newest: $(VENV)/.tools $(PYTHON_PREFIX)/.installed
-	$(BIN)/uv venv --quiet --clear --python $(PYTHON_PREFIX)/bin/python $(NEWEST_VENV)
+test-newest: $(VENV)/.tools
+	$(BIN)/uv venv --quiet --clear --python $(BIN)/python $(NEWEST_VENV)
 	$(BIN)/python -m hatchling build --target wheel --directory $(NEWEST_VENV)
 	$(BIN)/uv pip install --quiet --refresh --python $(NEWEST_VENV) $(NEWEST_VENV)/*.whl \
 		$$(grep -oE '^(pytest[a-z-]*|aiosmtpd|anyio|apprise|hypothesis|jsonschema-rs|standardwebhooks|tqdm)==[^ ]+' requirements-dev.lock)

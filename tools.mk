@@ -1,5 +1,5 @@
 # Installs what the targets of the Makefile need, and updates the lock files. The Makefile includes this file, after it
-# has set VENV, BIN, OLDEST and NEWEST_PYTHON.
+# has set VENV, BIN and OLDEST.
 #
 # Everything is installed below $(VENV). A target asks for a tool by depending on its stamp file, such as $(VENV)/.tools.
 
@@ -11,7 +11,7 @@ BY_HASH := --require-hashes --only-binary :all: --no-compile
 INSTALL := $(BIN)/python -m $(PIP_INSTALL)
 LOCKED := $(INSTALL) $(BY_HASH)
 COMPILED := $(BIN)/python -m compileall -q -x /kubernetes/ $(VENV)/lib
-RESOLVE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 \
+RESOLVE := $(BIN)/uv pip compile --quiet --universal --python-version 3.15 \
 	--fork-strategy fewest --generate-hashes --no-annotate --no-emit-index-url --no-header --upgrade
 # The installers are quiet, so each step that installs Python packages says what it does.
 SAY := printf '%s ...\n' >&2
@@ -33,7 +33,6 @@ KUBELET_PREFIX := $(ABSOLUTE_VENV)/kubernetes-node-client-$(KUBELET)-coredns-$(C
 NOMAD_PREFIX := $(ABSOLUTE_VENV)/nomad-$(NOMAD)
 HELM_PREFIX := $(ABSOLUTE_VENV)/helm-$(HELM)
 ACTIONLINT_PREFIX := $(ABSOLUTE_VENV)/actionlint-$(ACTIONLINT)
-PYTHON_PREFIX := $(ABSOLUTE_VENV)/python-$(NEWEST_PYTHON)
 DOCS_VENV := $(VENV)/docs
 E2E_TOOLS := $(VENV)/.tools $(VENV)/.go $(VENV)/.npm $(VENV)/s3/.installed $(VENV)/docker/.installed $(VENV)/compose/.installed \
 	$(VENV)/cron/.installed
@@ -41,24 +40,25 @@ E2E_TOOLS := $(VENV)/.tools $(VENV)/.go $(VENV)/.npm $(VENV)/s3/.installed $(VEN
 .PHONY: lock
 
 # The development lock is constrained by the runtime's, so that tests run with the versions that users install.
+# openapi-typescript needs TypeScript 5.
 lock: $(VENV)/.tools
 	$(RESOLVE) pyproject.toml --extra s3 --group build --output-file requirements.lock
 	$(RESOLVE) pyproject.toml --extra s3 --extra async --group build --group dev --constraint requirements.lock --output-file requirements-dev.lock
 	$(RESOLVE) --group cluster --output-file requirements-cluster.lock
 	$(RESOLVE) --group docs --output-file requirements-docs.lock
 	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact \
-		axe-core@latest eslint@9 @eslint/js@9 typescript@5 openapi-typescript@7 openapi-fetch@latest
+		axe-core@latest eslint@latest @eslint/js@latest typescript@5 openapi-typescript@7 openapi-fetch@latest
 
 # Stamp files: the environment is created again when its lock changes. If only pyproject.toml did, the project alone is
 # installed again.
 $(VENV)/.locked: requirements.lock
 	@python="$(PYTHON)"; \
-	for candidate in python3.11 python3.12 python3.13 python3.14 python3.15 python3 python; do \
+	for candidate in python3.15 python3 python; do \
 		[ -n "$$python" ] && break; \
-		! $$candidate -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || python=$$candidate; \
+		! $$candidate -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 15))' 2>/dev/null || python=$$candidate; \
 	done; \
-	if ! $${python:-false} -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then \
-		echo 'slimjobs needs Python 3.11 or newer with its venv module (Debian: apt install python3-venv);' \
+	if ! $${python:-false} -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; then \
+		echo 'slimjobs needs Python 3.15 or newer with its venv module;' \
 			"PYTHON=... says where it is" >&2; \
 		exit 1; \
 	fi; \
@@ -116,10 +116,6 @@ $(HELM_PREFIX)/.installed: $(VENV)/.locked
 
 $(ACTIONLINT_PREFIX)/.installed: $(VENV)/.locked
 	@$(CONDA) $(@D) actionlint==$(ACTIONLINT)
-	@touch $@
-
-$(PYTHON_PREFIX)/.installed: $(VENV)/.locked
-	@$(CONDA) $(@D) python=$(NEWEST_PYTHON)
 	@touch $@
 
 # SeaweedFS, an S3 server for the tests of archives.

@@ -3,7 +3,7 @@
 # Packages are installed as the lock file has them, verified by hash. The container runs as an unprivileged user, writes
 # only to its volumes and compiles nothing when it starts, so its root file system may be read-only.
 
-FROM python:3.12-slim AS build
+FROM python:3.15-slim AS build
 WORKDIR /source
 RUN python -m venv /slimjobs
 ENV PATH=/slimjobs/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1
@@ -32,7 +32,7 @@ RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
       case $service in */s3/ | */sts/ | */sso*/ | */signin/) ;; *) rm -r "$service" ;; esac; \
     done
 
-FROM python:3.12-slim
+FROM python:3.15-slim
 COPY --from=build /slimjobs /slimjobs
 # MALLOC_ARENA_MAX: otherwise each thread that waits for the API server would keep memory of its own.
 # GLIBC_TUNABLES: nor does a thread keep a cache of freed blocks, whose pages could not be returned to the system.

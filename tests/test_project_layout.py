@@ -31,7 +31,6 @@ PIN: Final = re.compile(
 )
 IMPORT: Final = re.compile(r"^ *(?:from (?:tests|\.)\S* import (?:\([^)]*\)|.*)|import tests.*)", re.M)
 TEST_MODULE: Final = re.compile(r"\b(test_\w+|conftest)\b")
-POSSESSIVE_GROUP: Final = re.compile(r"\)[*+?]\+")
 
 
 def pins(lock: str) -> Mapping[str, str]:
@@ -147,12 +146,5 @@ def test_make_reports_a_missing_python(tmp_path: Path) -> None:
     make = ["make", f"VENV={tmp_path}/venv", "PYTHON=false", f"{tmp_path}/venv/.locked"]
     run = subprocess.run(make, cwd=REPOSITORY, env=environment, capture_output=True, text=True, check=False)
     assert run.returncode == 2
-    assert "slimjobs needs Python 3.11 or newer with its venv module" in run.stderr
+    assert "slimjobs needs Python 3.15 or newer with its venv module" in run.stderr
     assert not (tmp_path / "venv").exists()
-
-
-def test_no_pattern_has_a_possessive_group() -> None:
-    # Before 3.11.5, such a group moves the position even if it fails: "1e" was a number, and open comments were closed.
-    sources = [path for root in ROOTS for path in (REPOSITORY / root).rglob("*.py")]
-    assert sources
-    assert [path for path in sources if POSSESSIVE_GROUP.search(path.read_text(encoding="utf-8"))] == []

@@ -28,7 +28,7 @@ jobs:
     # `make e2e` needs Debian's packages, and starts container engines as root. Their stores are in /tmp, which must not be
     # an overlay file system itself. The init process reaps the orphans of the nodes that tests kill.
     container:
-      image: buildpack-deps:bookworm
+      image: python:3.15-bookworm
       options: --privileged --init
       volumes: [/tmp]
     steps:
@@ -36,6 +36,9 @@ jobs:
         with:
           fetch-depth: 0 # the tests of upgrades run the code of earlier releases
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

@@ -21,7 +21,7 @@ class Section:
     title: str
     text: str
     """Up to its first subsection."""
-    subsections: list["Section"]
+    subsections: list[Section]
 
     @property
     def rows(self) -> list[tuple[str, str]]:

@@ -10,7 +10,7 @@ import statistics
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from tests.bench.wrk import HttpRequest
 
@@ -26,10 +26,6 @@ class Named(Protocol):
     @property
     def name(self) -> str:
         """Its name in the table."""
-
-
-Measured = TypeVar("Measured")
-Contender = TypeVar("Contender", bound=Named)
 
 
 class LeaderApi(NamedTuple):
@@ -60,7 +56,7 @@ class RunsOfTrue(NamedTuple):
         return time.perf_counter() - started
 
 
-def in_rounds(
+def in_rounds[Contender: Named, Measured](
     contenders: Sequence[Contender], measure: Callable[[Contender], Measured], rounds: int, what: str
 ) -> Mapping[str, list[Measured]]:
     """The results of each contender by name, one for each round. The order changes in every round."""

@@ -142,7 +142,7 @@ def _until(agent: Component, port: int, path: str, holds: Callable[[Any], bool])
     def is_ready() -> bool:
         try:
             return holds(HttpRequest(port, "GET", path).send())
-        except (OSError, LoadError):
+        except OSError, LoadError:
             return False
 
     agent.until(is_ready, "ready")

@@ -53,7 +53,7 @@ def long_poll(_client, port, run, deadline):
                 connection.request("GET", f"/runs/{run.id}/status?wait=60")
                 response = connection.getresponse()
                 body = response.read()
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 connection.close()
                 time.sleep(1)
                 continue

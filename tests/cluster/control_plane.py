@@ -130,7 +130,7 @@ class ControlPlane:
         """Whether the API server responds to this request with 200 and the expected body."""
         try:
             response = self.api("admin").get(path)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
         return response.status == 200 and is_expected(response.body)
 

@@ -76,8 +76,6 @@ class Release:
 
     def unpack(self, name, directory):
         with tarfile.open(self.folder / name) as archive:
-            # The attribute, unlike the `filter` argument, does no harm before Python 3.11.4.
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)
             archive.extractall(directory)
         return directory
 

@@ -81,7 +81,7 @@ def s3(tmp_path, monkeypatch):
             if not client.list_buckets()["Buckets"]:
                 client.create_bucket(Bucket="evidence")
             return bool(client.put_object(Bucket="evidence", Key="probe", Body=b"probe"))
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return False
 
     with closing(client), Process(command, tmp_path / "weed.log", cwd=tmp_path) as server:

@@ -44,7 +44,7 @@ def test_first_seeds_are_clean():
 @pytest.mark.slow
 @pytest.mark.parametrize(("first", "second"), RANGES)
 def test_seeds_are_clean_and_deterministic(first: range, second: range) -> None:
-    runners = list(map(start_runner, HASH_SEEDS, (first, second)))
+    runners = list(map(start_runner, HASH_SEEDS, (first, second), strict=True))
     results = [(*runner.communicate(), runner.returncode) for runner in runners]
     for _, errors, code in results:
         assert code == 0, errors

@@ -47,5 +47,5 @@ def try_request(*arguments, **options):
     """Like `request`, but a failed connection gives a response whose status is None."""
     try:
         return request(*arguments, **options)
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return Response(None)

@@ -15,13 +15,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from itertools import permutations
 from types import TracebackType
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
 from tests.support.ports import LOOPBACK, free_port
-
-R = TypeVar("R")
 
 CHUNK: Final = 65536
 TIMEOUT_SECONDS: Final = 10.0
@@ -181,7 +179,7 @@ class Network:
             self._started.set()
             await trio.sleep_forever()
 
-    def _trio(self, function: Callable[[], R]) -> R:
+    def _trio[R](self, function: Callable[[], R]) -> R:
         return trio.from_thread.run_sync(function, trio_token=self._token)
 
     def port(self, one: str, other: str) -> int:

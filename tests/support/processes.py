@@ -174,7 +174,7 @@ def descendants(pid: int) -> set[int]:
         if folder.name.isdigit():
             try:
                 stat = (folder / "stat").read_text()
-            except (FileNotFoundError, ProcessLookupError):
+            except FileNotFoundError, ProcessLookupError:
                 continue
             parents[int(folder.name)] = int(stat.rpartition(")")[2].split()[1])
     found: set[int] = set()
@@ -217,5 +217,5 @@ def _state(pid: int | str) -> str:
     """The letter with which `ps` shows the state of a process or thread. It is X for one that is gone."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return "X"

@@ -9,7 +9,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from inspect import iscoroutinefunction
 from types import ModuleType
 from typing import NoReturn
 
@@ -46,6 +45,4 @@ class _Placeholder(ModuleType):
     def __getattr__(self, name: str) -> object:
         if name.startswith("__"):
             raise AttributeError(name)
-        if name == "iscoroutinefunction":  # before Python 3.12, Quart takes it from asyncio
-            return iscoroutinefunction
         return type(name, (_Unavailable,), {"__module__": self.__name__})

@@ -8,14 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, date, datetime, timedelta
-from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar, overload
+from typing import Any, ClassVar, Final, NamedTuple, Self, overload
 
 from .transport import JsonObject
 
 FINAL_STATUSES: Final = frozenset({"Succeeded", "Failed", "Deleted"})
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-
-_T = TypeVar("_T")
 
 
 class RunRef(NamedTuple):
@@ -57,17 +55,17 @@ class Dismissal(list["AttentionItem"]):
         self.dropped_times = dropped_times
 
 
-class _Field(Generic[_T]):
+class _Field[T]:
     """A read-only attribute that converts the value of one key, or None if the key is absent."""
 
-    def __init__(self, key: str, convert: Callable[[Any], _T]) -> None:
+    def __init__(self, key: str, convert: Callable[[Any], T]) -> None:
         self._key, self._convert = key, convert
 
     @overload
     def __get__(self, view: None, owner: type) -> Self: ...
     @overload
-    def __get__(self, view: JsonView, owner: type) -> _T: ...
-    def __get__(self, view: JsonView | None, owner: type) -> Self | _T:
+    def __get__(self, view: JsonView, owner: type) -> T: ...
+    def __get__(self, view: JsonView | None, owner: type) -> Self | T:
         return self if view is None else self._convert(view.raw.get(self._key))
 
 
@@ -95,11 +93,11 @@ def _object(key: str) -> _Field[JsonObject]:
     return _Field(key, lambda value: value or {})
 
 
-def _list(key: str, view: Callable[[JsonObject], _T]) -> _Field[Sequence[_T]]:
+def _list[T](key: str, view: Callable[[JsonObject], T]) -> _Field[Sequence[T]]:
     return _Field(key, lambda values: tuple(map(view, values or ())))
 
 
-def _optional(key: str, view: Callable[[JsonObject], _T]) -> _Field[_T | None]:
+def _optional[T](key: str, view: Callable[[JsonObject], T]) -> _Field[T | None]:
     return _Field(key, lambda value: None if value is None else view(value))
 
 

@@ -32,7 +32,7 @@ def _parse_date(text: str) -> int | None:
     try:
         fields = parsedate_tz(text)
         return None if fields is None else mktime_tz(fields)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

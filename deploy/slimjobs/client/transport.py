@@ -94,7 +94,7 @@ def is_open_and_silent(connection: socket.socket) -> bool:
         with selectors.DefaultSelector() as selector:
             selector.register(connection.fileno(), selectors.EVENT_READ)
             return not selector.select(0)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 
@@ -132,7 +132,7 @@ def problem_error(url: str, request: OutgoingRequest, status: int, headers: Mess
     try:
         refused = errors.refusal(status, json.loads(data), headers)
         unknown = _unknown_part(request, refused)
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return errors.UnexpectedServer(url, status, request.is_write, headers)
     is_from_node = INDEX_HEADER in headers or refused.problem.get("type", "").startswith(errors.PROBLEM_URN)
     if status >= 500 and not is_from_node:  # the gateway may have passed the request on, and lost only the response
@@ -182,7 +182,7 @@ def _parse_url(url: str) -> NodeAddress | None:
             http.client.HTTPConnection(split.hostname, 1)  # rejects blanks and control characters
             shown = errors.without_password(url.rstrip("/"))
             return NodeAddress(shown, split.scheme == "https", split.hostname, split.port, path)
-    except (ValueError, http.client.InvalidURL):
+    except ValueError, http.client.InvalidURL:
         pass
     return None
 

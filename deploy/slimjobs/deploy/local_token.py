@@ -53,6 +53,6 @@ def local_token_headers(connection: socket.socket) -> dict[str, str]:
         directory = os.environ.get(EARLIER_DIRECTORY, "")
     try:
         token = (Path(directory or "data") / FILE_NAME).read_text("ascii")
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return {}
     return {LOCAL_TOKEN_HEADER: token} if token.isalnum() else {}

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager
 from itertools import product
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 import trio
@@ -66,9 +66,6 @@ SHORT_OF_MEMORY: Final = Unavailable(f"this node is short of memory. {REMEDY}", 
 LATE: Final = Unavailable(
     "this node has stalled, and the client has closed its side of the connection", kind=UnavailableKind.NOT_READY
 )
-
-_T = TypeVar("_T")
-_C = TypeVar("_C", bound=Command)
 
 
 class SimulationSettings(msgspec.Struct, frozen=True):
@@ -180,7 +177,7 @@ class RequestContext(msgspec.Struct, frozen=True):
     def rights(self) -> Rights:
         return self.caller.rights
 
-    def as_decided(self, command: _C) -> _C:
+    def as_decided[C: Command](self, command: C) -> C:
         """A command that was built with `rights`, as the leader must get it. See `Caller.command_rights`."""
         if self.caller.commands_as_admin and isinstance(command, CarriesRights):
             return msgspec.structs.replace(command, **self.caller.command_rights.as_fields())
@@ -300,15 +297,15 @@ class ApiContext:
                     return self.observe(reply)
             return self.observe(await self.service.query(query, stale))
 
-    async def read_history(
-        self, context: RequestContext, query: Callable[[HistoryQueries], _T], *, stale: bool = False, wait: bool = True
-    ) -> _T:
+    async def read_history[T](
+        self, context: RequestContext, query: Callable[[HistoryQueries], T], *, stale: bool = False, wait: bool = True
+    ) -> T:
         """Run a query on the part of the history that the caller may see. Raises `HistoryError`."""
         return await self.service.history.read(query, viewer=context.rights, stale=stale, wait=wait)
 
-    async def read_history_alone(
-        self, context: RequestContext, query: Callable[[HistoryQueries], _T], *, stale: bool
-    ) -> _T:
+    async def read_history_alone[T](
+        self, context: RequestContext, query: Callable[[HistoryQueries], T], *, stale: bool
+    ) -> T:
         """Like `read_history`, but uses the request's read index if it has one, which saves a round of heartbeats.
 
         The result may then be older than that of a query which the handler has made before.
@@ -342,7 +339,7 @@ class ApiContext:
         """Whether the node is shutting down."""
         return self._stop.is_set()
 
-    async def unless_stopped(self, call: Callable[[], Awaitable[_T]]) -> _T | None:
+    async def unless_stopped[T](self, call: Callable[[], Awaitable[T]]) -> T | None:
         """The result of `call`; None if the node is stopped first."""
         result = None
         if not self.is_stopping:

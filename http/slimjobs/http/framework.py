@@ -140,7 +140,7 @@ class QuartApp(QuartTrio):
         return response
 
 
-async def _released_when_sent(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+async def _released_when_sent(chunks: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     """Follow each long chunk with an empty one. Quart keeps the last chunk while it waits for the next."""
     async with aclosing(chunks):
         async for chunk in chunks:

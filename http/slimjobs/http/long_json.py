@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 import msgspec
 
@@ -18,12 +18,11 @@ from slimjobs.http.responses import JSON, Header, HttpResponse, StreamingRespons
 CHUNK_BYTES: Final = 64 * 1024
 
 _PLACEHOLDER: Final = b"\0"  # JSON has no such byte
-_T = TypeVar("_T")
 
 
-def lazy_array(items: Iterator[_T]) -> Sequence[_T]:
+def lazy_array[T](items: Iterator[T]) -> Sequence[T]:
     """An array for a struct's field, whose items are built as they are encoded. Only this module can encode it."""
-    return cast("Sequence[_T]", items)
+    return cast("Sequence[T]", items)
 
 
 def json_array_response(items: Iterable[object], index: int) -> HttpResponse | StreamingResponse:
@@ -52,7 +51,7 @@ def long_json_response(
     return HttpResponse(200, b"".join(encoded), JSON, headers, index)
 
 
-async def _stream(first: list[bytes], rest: Iterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def _stream(first: list[bytes], rest: Iterator[bytes]) -> AsyncGenerator[bytes]:
     if first:
         yield first.pop()
     with suppress(StopIteration):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -19,7 +19,6 @@ WITHOUT_CONTENT: Final = (NO_CONTENT, NOT_MODIFIED)
 Header = tuple[bytes, bytes]
 """A name and a value. A short route's names are sent as they are, so they must be in lower case like all others."""
 
-_Class = TypeVar("_Class", bound=type)
 
 _NO_STORE: Final = (b"cache-control", b"no-store")
 """The default of every response. It depends on the caller, whom a cache cannot tell from others."""
@@ -30,13 +29,13 @@ _NO_BUFFERING: Final = (b"x-accel-buffering", b"no")
 SCHEMA_NAME: Final = "__schema_name__"
 
 
-def schema_name(name: str) -> Callable[[_Class], _Class]:
+def schema_name[Class: type](name: str) -> Callable[[Class], Class]:
     """A class decorator that gives a struct or enum its name in the OpenAPI document. Subclasses need their own.
 
     Client generators turn it into a class name, so a released one never changes.
     """
 
-    def declare(cls: _Class) -> _Class:
+    def declare(cls: Class) -> Class:
         setattr(cls, SCHEMA_NAME, name)
         return cls
 
@@ -69,7 +68,7 @@ class HttpResponse(msgspec.Struct, frozen=True):
 class StreamingResponse(msgspec.Struct, frozen=True):
     """A 200 whose body is produced while it is sent. If `chunks` raises, the response breaks off without its end."""
 
-    chunks: AsyncGenerator[bytes, None]
+    chunks: AsyncGenerator[bytes]
     content_type: bytes
     headers: tuple[Header, ...]
     index: int

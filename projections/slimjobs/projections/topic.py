@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping, Sequence
 from itertools import islice
 from operator import setitem
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -14,7 +14,6 @@ from slimjobs.projections.state import State
 
 _BLOCK_ROWS: Final = 64
 
-_Row = TypeVar("_Row")
 
 Fold = Callable[[State, Any], None]
 """Applies one event, at the time `state.at`. In a broken log it raises `UnexpectedEvent` or `KeyError`."""
@@ -28,14 +27,14 @@ def no_change(state: State, event: Event) -> None:
     """The fold of events that only mark a position in the log, or inform its readers."""
 
 
-def in_batches(rows: Iterable[_Row]) -> Iterator[Sequence[_Row]]:
+def in_batches[Row](rows: Iterable[Row]) -> Iterator[Sequence[Row]]:
     """Groups small rows into blocks. Encoding them one by one would block the event loop for much longer."""
     remaining = iter(rows)
     while block := list(islice(remaining, _BLOCK_ROWS)):
         yield block
 
 
-def one_per_block(rows: Iterable[_Row]) -> Iterator[Sequence[_Row]]:
+def one_per_block[Row](rows: Iterable[Row]) -> Iterator[Sequence[Row]]:
     """Gives each row its own block.
 
     A block is copied several times, so use this for rows that can be large, such as a run with 256 KiB of overrides.
@@ -43,7 +42,7 @@ def one_per_block(rows: Iterable[_Row]) -> Iterator[Sequence[_Row]]:
     return ([row] for row in rows)
 
 
-class SnapshotTable(msgspec.Struct, Generic[_Row], frozen=True):
+class SnapshotTable[Row](msgspec.Struct, frozen=True):
     """One kind of row in a snapshot. `save` returns the rows, and `restore` adds one of them to a new state.
 
     `number` (1 to 127) identifies the table in stored snapshots, so it is never changed or reused. Nodes compare the
@@ -51,19 +50,19 @@ class SnapshotTable(msgspec.Struct, Generic[_Row], frozen=True):
     """
 
     number: int
-    row: type[_Row]
-    save: Callable[[State], Iterable[_Row]]
-    restore: Callable[[State, _Row], None]
+    row: type[Row]
+    save: Callable[[State], Iterable[Row]]
+    restore: Callable[[State, Row], None]
     blocks: Callable[[Iterable[Any]], Iterator[Sequence[Any]]] = in_batches
 
 
-def mapping_table(
+def mapping_table[Row](
     number: int,
-    row: type[tuple[str, _Row]],
-    mapping: Callable[[State], MutableMapping[str, _Row]],
+    row: type[tuple[str, Row]],
+    mapping: Callable[[State], MutableMapping[str, Row]],
     *,
     sort: bool = True,
-) -> SnapshotTable[tuple[str, _Row]]:
+) -> SnapshotTable[tuple[str, Row]]:
     """A table of the items of a mapping in the state: sorted by key, or else in the order of their insertion."""
     return SnapshotTable(
         number,

@@ -262,7 +262,7 @@ def trigger_until(stop: threading.Event, member: Node, results: list[tuple[int, 
         try:
             connection.request("POST", "/job/true", b"{}")
             response = connection.getresponse()
-        except (ConnectionError, http.client.RemoteDisconnected):
+        except ConnectionError, http.client.RemoteDisconnected:
             break
         body = json.loads(response.read())
         results.append((response.status, body.get("Id", body)))

@@ -100,7 +100,7 @@ class ReconnectingClient:
             )
             response = self._connection.getresponse()
             return response.status, json.loads(response.read()), dict(response.getheaders())
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             self.close()
             raise
 
@@ -129,7 +129,7 @@ def send_until_accepted(shared: SharedState, caller: ReconnectingClient, intent:
     while True:
         try:
             status, body, _ = send(caller, intent)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             if not intent.keyed:
                 shared.unknown.add(intent)
                 return False
@@ -146,7 +146,7 @@ def repeat(shared: SharedState, caller: ReconnectingClient, intent: Intent) -> N
     while True:
         try:
             status, body, headers = send(caller, intent)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             time.sleep(0.05)
             continue
         if status != 503:
@@ -167,7 +167,7 @@ def run_watcher(shared: SharedState) -> None:
         for job, cap in CAPS.items():
             try:
                 status, rows, _ = caller.request("GET", f"/job/{job}", None, {})
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 time.sleep(0.02)
                 continue
             if status == 200:

@@ -107,7 +107,7 @@ def trigger_until(port: int, stop: threading.Event) -> list[str]:
         try:
             connection.request("POST", "/job/long", b"{}")
             response = connection.getresponse()
-        except (ConnectionError, http.client.RemoteDisconnected):
+        except ConnectionError, http.client.RemoteDisconnected:
             break
         content = json.loads(response.read())
         assert response.status == 202, content

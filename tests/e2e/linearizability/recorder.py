@@ -131,7 +131,7 @@ def _send(connection, request):
         connection.request(*ROUTES[kind].format_map(request).split(), body and json.dumps(body), headers)
         response = connection.getresponse()
         content = response.read()
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         connection.close()
         return {"Status": NO_RESPONSE}
     result = {"Status": response.status}

@@ -112,7 +112,7 @@ class Recorder:
                         since = self._list(kind)
                         break
                     since = self._record(kind, event["type"], event["object"])
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 self._ended.wait(PAUSE_SECONDS)
 
     def _lines(self, path: str) -> Iterator[bytes]:

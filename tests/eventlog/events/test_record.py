@@ -59,7 +59,7 @@ def _restricted(now: object, then: object) -> object:
     if isinstance(now, dict) and isinstance(then, dict):
         return {key: _restricted(now[key], then[key]) for key in then if key in now}
     if isinstance(now, list) and isinstance(then, list) and len(now) == len(then):
-        return list(map(_restricted, now, then))
+        return list(map(_restricted, now, then, strict=True))
     return now
 
 

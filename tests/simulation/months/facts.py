@@ -81,8 +81,8 @@ class Job:
     name: str
     keys: dict
     schedules: list[Schedule] = field(default_factory=list)
-    members: list["Job"] = field(default_factory=list)
-    parent: "Job | None" = None
+    members: list[Job] = field(default_factory=list)
+    parent: Job | None = None
     """The job whose follow-up it is."""
     since: float = inf
     removed_at: float = inf

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from random import Random
-from typing import Protocol, TypeVar
+from typing import Protocol
 from unittest.mock import patch
 
 import trio
@@ -24,7 +24,6 @@ from tests.simulation.programs.disk_task import DiskTask
 from tests.simulation.programs.network import dial
 from tests.simulation.programs.process import current_configuration
 
-T = TypeVar("T")
 SLOWEST_THREAD_SECONDS = 0.002
 
 
@@ -47,7 +46,7 @@ class Secrets:
 class RunSync(Protocol):
     """The signature of `trio.to_thread.run_sync`."""
 
-    async def __call__(
+    async def __call__[T](
         self, work: Callable[..., T], *given: object, abandon_on_cancel: bool = False, limiter: object = None
     ) -> T: ...
 
@@ -55,7 +54,7 @@ class RunSync(Protocol):
 def no_threads(random: Random) -> RunSync:
     """Replaces threads: their work is done in the event loop, a moment later."""
 
-    async def run_sync(
+    async def run_sync[T](
         work: Callable[..., T], *given: object, abandon_on_cancel: bool = False, limiter: object = None
     ) -> T:
         await trio.sleep(random.uniform(0, SLOWEST_THREAD_SECONDS))

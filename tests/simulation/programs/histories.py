@@ -72,7 +72,7 @@ class CheckedHistory(LiveHistory):
         self._histories.latest_ms = max(self._histories.latest_ms, node.now_ms)
         try:
             return super()._step(node)
-        except (OSError, StorageError, NoSpace, StoreDisplaced):
+        except OSError, StorageError, NoSpace, StoreDisplaced:
             raise
         except Exception as error:
             self._histories.errors.append(error)

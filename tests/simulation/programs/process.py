@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from tests.simulation.programs.histories import CheckedHistory
     from tests.simulation.programs.network import SimulatedNetwork
 
-T = TypeVar("T")
 
 EPOCH_MS = 1_700_000_000_000
 CONFIGURATION_FILE = Path("jobs.json")
@@ -56,7 +55,7 @@ def current_host_name() -> str:
     return "test" if process is None else process.name
 
 
-class Call(Generic[T]):
+class Call[T]:
     """A caller that waits for a node. `reply` stays None if the process dies first, or if the caller gives up."""
 
     def __init__(self, action: Callable[[Node], Awaitable[T]]) -> None:
@@ -173,7 +172,7 @@ class NodeProcess:
 
     # Callers ----------------------------------------------------------------------------------------------------------
 
-    async def request(self, action: Callable[[Node], Awaitable[T]], seconds: float) -> T | None:
+    async def request[T](self, action: Callable[[Node], Awaitable[T]], seconds: float) -> T | None:
         """The node's response. None if the process died, or if the caller gave up after so many seconds."""
         call = Call(action)
         self.calls.append(call)

@@ -199,4 +199,4 @@ def _check_disks(cluster: ProgramCluster, settled: Index) -> None:
         assert storage.last_index >= settled, f"{host.name} ends with {storage.last_index}, all had come to {settled}"
         held = list(storage.entries(storage.first_index))
         expected = cluster.consistency.entries[storage.first_index - 1 :]
-        assert all(map(eq, held, expected)), f"{host.name} has {held[-3:]}, others {expected[-3:]}"
+        assert all(map(eq, held, expected, strict=False)), f"{host.name} has {held[-3:]}, others {expected[-3:]}"

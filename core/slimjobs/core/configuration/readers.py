@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -38,10 +38,7 @@ _USUAL_NAMES: Final = {
 }
 """What other job systems call these keys."""
 
-T = TypeVar("T")
-_T_co = TypeVar("_T_co", covariant=True)
-E = TypeVar("E", bound=StrEnum)
-Reader = Callable[[JsonLocation], T | None]
+type Reader[T] = Callable[[JsonLocation], T | None]
 
 
 def known_keys(*keys: str) -> Mapping[str, str]:
@@ -68,17 +65,17 @@ class JsonObject:
             else:
                 self.members[key] = member
 
-    def get(self, key: str, reader: Reader[T]) -> T | None:
+    def get[T](self, key: str, reader: Reader[T]) -> T | None:
         """The value of a key; None if it is absent or invalid."""
         member = self.members.get(key)
         return None if member is None or member.value is None else reader(member)
 
-    def get_or(self, key: str, reader: Reader[T], default: T) -> T:
+    def get_or[T](self, key: str, reader: Reader[T], default: T) -> T:
         """The value of a key; the default if it is absent or invalid."""
         value = self.get(key, reader)
         return default if value is None else value
 
-    def require(self, key: str, reader: Reader[T]) -> T | None:
+    def require[T](self, key: str, reader: Reader[T]) -> T | None:
         """As `get`, but an absent key is an error. Outside of bodies, a null is reported at its own position."""
         member = self.members.get(key)
         if member is not None and not (member.value is None and member.document.is_body):
@@ -88,7 +85,7 @@ class JsonObject:
         return None
 
 
-class Field(msgspec.Struct, Generic[_T_co], frozen=True):
+class Field[T](msgspec.Struct, frozen=True):
     """A key of an object. If it is absent or null, it has the value `default`, or is an error if it is `required`.
 
     In a request body, its schema follows from `read` if `http.openapi.request_types` knows that reader. Any other needs
@@ -96,12 +93,12 @@ class Field(msgspec.Struct, Generic[_T_co], frozen=True):
     """
 
     key: str
-    read: Reader[_T_co]
-    default: _T_co | None = None
+    read: Reader[T]
+    default: T | None = None
     required: bool = False
     type: object = None
 
-    def value_in(self, source: JsonObject) -> _T_co | None:
+    def value_in(self, source: JsonObject) -> T | None:
         """Read this field. An error is recorded in the object's document, not raised."""
         value = source.require(self.key, self.read) if self.required else source.get(self.key, self.read)
         return self.default if value is None else value
@@ -149,7 +146,7 @@ def _suggestion(member: JsonLocation, key: str, known: Collection[str]) -> str:
     return similar or (f" (known: {', '.join(known)})" if len(known) <= 5 else "")
 
 
-def read_array(location: JsonLocation, reader: Reader[T], noun: str = "strings") -> tuple[T, ...] | None:
+def read_array[T](location: JsonLocation, reader: Reader[T], noun: str = "strings") -> tuple[T, ...] | None:
     """The valid items of an array. `noun` names them in messages."""
     document, values = location.document, location.value
     if not isinstance(values, list):
@@ -162,7 +159,7 @@ def read_array(location: JsonLocation, reader: Reader[T], noun: str = "strings")
     return None
 
 
-def array_of(reader: Reader[T], noun: str = "strings") -> Reader[tuple[T, ...]]:
+def array_of[T](reader: Reader[T], noun: str = "strings") -> Reader[tuple[T, ...]]:
     """A reader for an array of such items."""
     return lambda location: read_array(location, reader, noun)
 
@@ -330,7 +327,7 @@ def read_boolean(location: JsonLocation) -> bool | None:
     return None
 
 
-def one_of(enumeration: type[E]) -> Reader[E]:
+def one_of[E: StrEnum](enumeration: type[E]) -> Reader[E]:
     """A reader for the values of an enumeration, in any case."""
     members = {member.value: member for member in enumeration}
     by_lower_case = {value.lower(): member for value, member in members.items()}

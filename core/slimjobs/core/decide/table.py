@@ -5,7 +5,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Iterable
 from functools import partial, reduce
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
@@ -19,10 +19,8 @@ from slimjobs.core.decide.schedules.room import is_half_full, with_half_of_keys
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 
-C = TypeVar("C", bound=commands.Command)
 
-
-class CommandSpec(msgspec.Struct, Generic[C], frozen=True):
+class CommandSpec[C: commands.Command](msgspec.Struct, frozen=True):
     """One row. No field has a default, so none can be forgotten."""
 
     command: type[C]

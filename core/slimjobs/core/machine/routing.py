@@ -6,7 +6,7 @@ A table lookup is three times as fast as `isinstance` or `match` on msgspec's st
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar, get_args
+from typing import Any, get_args
 
 from slimjobs.core.decide.recovery import predecessor_ids
 from slimjobs.core.machine import inputs
@@ -19,9 +19,6 @@ from slimjobs.eventlog.raft import Role
 from slimjobs.eventlog.raft.messages import Message
 from slimjobs.eventlog.storage import requests as disk
 from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
-
-T = TypeVar("T")
-M = TypeVar("M", bound=messages.PeerMessage)
 
 
 class InputRouter:
@@ -91,10 +88,10 @@ class InputRouter:
         on(disk.SnapshotRefused, self._snapshot_refused)
         on(disk.SnapshotInstalled, self._snapshot_installed)
 
-    def _on(self, kind: type[T], handler: Callable[[T, Now], object]) -> None:
+    def _on[T](self, kind: type[T], handler: Callable[[T, Now], object]) -> None:
         self.handlers[kind] = handler
 
-    def _on_peer(self, kind: type[M], handler: Callable[[M, Now], object]) -> None:
+    def _on_peer[M: messages.PeerMessage](self, kind: type[M], handler: Callable[[M, Now], object]) -> None:
         """Like `_on`, but drop messages for another node id, such as the one that this node had before a wipe."""
         node = self._parts.raft.id
         self._on(kind, lambda message, now: message.to == node and handler(message, now))

@@ -6,11 +6,8 @@ A leader with followers makes some twenty passes a second even when idle. These 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from slimjobs.projections.state import State
-
-_T = TypeVar("_T")
 
 
 def state_key(state: State) -> object:
@@ -21,14 +18,14 @@ def state_key(state: State) -> object:
     return state.index, state.chain
 
 
-class StateCache(Generic[_T]):
+class StateCache[T]:
     """Caches the result of a function that reads nothing but the state."""
 
-    def __init__(self, derive: Callable[[State], _T]) -> None:
+    def __init__(self, derive: Callable[[State], T]) -> None:
         self._derive = derive
-        self._cached: tuple[object, _T] | None = None
+        self._cached: tuple[object, T] | None = None
 
-    def __call__(self, state: State) -> _T:
+    def __call__(self, state: State) -> T:
         key = state_key(state)
         if self._cached is None or self._cached[0] != key:
             self._cached = key, self._derive(state)

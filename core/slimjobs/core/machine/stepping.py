@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Generator, Iterable, Iterator, Mapping
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
@@ -27,10 +27,8 @@ VISITS_PER_STEP: Final = 1000
 VISITS_PER_JOB: Final = 3
 """A look at a job, or at its entry, counts as so many visits."""
 
-_K = TypeVar("_K")
-_T = TypeVar("_T")
 
-Steps: TypeAlias = Generator[None, None, _T]
+type Steps[T] = Generator[None, None, T]
 
 
 class StepBudget:
@@ -53,17 +51,17 @@ UNLIMITED: Final = StepBudget(math.inf)
 """For a decision of the machine, which needs a single state."""
 
 
-def at_once(steps: Steps[_T]) -> _T:
+def at_once[T](steps: Steps[T]) -> T:
     """The result of all steps, with no other work between them."""
     try:
         while True:
             next(steps)
     except StopIteration as end:
-        result: _T = end.value
+        result: T = end.value
         return result
 
 
-def still_in(table: Mapping[_K, _T], keys: Iterable[_K]) -> Iterator[_T]:
+def still_in[K, T](table: Mapping[K, T], keys: Iterable[K]) -> Iterator[T]:
     """The rows of these keys. The keys are copied now, and each row is looked up when its turn comes."""
     return (row for row in map(table.get, list(keys)) if row is not None)
 

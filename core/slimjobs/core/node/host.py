@@ -24,7 +24,7 @@ def detect_environment(environment: Mapping[str, str], service_account: Path = S
     """Find this machine's name, the pod's service account, and whether stderr is a terminal."""
     try:
         namespace = (service_account / "namespace").read_text("utf-8").strip() or None
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         namespace = None
     return Environment(
         host_name=socket.gethostname() or "localhost",

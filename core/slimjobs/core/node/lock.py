@@ -6,7 +6,7 @@ A killed node leaves its guard process behind, which ends the node's jobs and th
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -15,11 +15,9 @@ from slimjobs.eventlog.storage.errors import DirectoryLocked
 WAIT_SECONDS: Final = 3.0
 RETRY_SECONDS: Final = 0.02
 
-Locked = TypeVar("Locked")
-
 
 # Only `acquire` runs in a thread. The pauses do not, because a waiting thread cannot be cancelled.
-async def acquire_with_retry(acquire: Callable[[], Locked]) -> Locked:
+async def acquire_with_retry[Locked](acquire: Callable[[], Locked]) -> Locked:
     """Returns what `acquire` returns in a thread. Retries for `WAIT_SECONDS` while another process holds the directory,
     then raises `DirectoryLocked`.
     """

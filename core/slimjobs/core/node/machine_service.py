@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Callable, Generator, Iterable
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import structlog
 import trio
@@ -47,7 +47,6 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.nod
 INDEX_QUERY: Final = ListRuns("", internal=True, limit=1)
 """Asked only for the index of its response. It is the cheapest query, since no job has this name."""
 
-_T = TypeVar("_T")
 
 MakeRequest = Callable[[machine_inputs.Token], machine_inputs.CommandRequest | machine_inputs.QueryRequest]
 
@@ -138,7 +137,7 @@ class MachineService(ABC):
         """See `NodeService`."""
         return await select_runs(self._machine, self.read_index, where, limit, caller, among)
 
-    async def read_in_steps(self, read: Callable[[State], Generator[None, None, _T]], index: int) -> _T | Refusal:
+    async def read_in_steps[T](self, read: Callable[[State], Generator[None, None, T]], index: int) -> T | Refusal:
         """See `NodeService`."""
         return await read_in_steps(self._machine, self._wait_for_commit, read, index)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import msgspec
 
@@ -23,8 +23,6 @@ from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.selection import Selection
 from slimjobs.projections.schedules.listing import Obstacle
 from slimjobs.projections.state import State, Version
-
-_T = TypeVar("_T")
 
 
 class Reply(msgspec.Struct, frozen=True):
@@ -80,7 +78,7 @@ class NodeService(Protocol):
         the history first, and pass the concatenated ids that it finds as `among`.
         """
 
-    async def read_in_steps(self, read: Callable[[State], Generator[None, None, _T]], index: int) -> _T | Refusal:
+    async def read_in_steps[T](self, read: Callable[[State], Generator[None, None, T]], index: int) -> T | Refusal:
         """Build a view of this node's state, which must have reached `index`. Returns once that state is committed.
 
         Other tasks run, and may change the state, whenever the generator yields. It must check the caller's rights.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Generator
 from contextlib import nullcontext
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -17,10 +17,8 @@ RELOADED: Final = Unavailable("this node has reloaded its state", kind=Unavailab
 
 JOINED_STEP_SECONDS: Final = 0.01
 
-_T = TypeVar("_T")
 
-
-def join_short_steps(steps: Generator[None, None, _T]) -> Generator[None, None, _T]:
+def join_short_steps[T](steps: Generator[None, None, T]) -> Generator[None, None, T]:
     """The same read, but it yields only after `JOINED_STEP_SECONDS`.
 
     After each yield, a read waits for a pass of the event loop. On a busy node, hundreds of passes take many seconds.
@@ -33,17 +31,17 @@ def join_short_steps(steps: Generator[None, None, _T]) -> Generator[None, None, 
                 next(steps)
             yield
     except StopIteration as end:
-        view: _T = end.value
+        view: T = end.value
         return view
 
 
-async def read_in_steps(
+async def read_in_steps[T](
     machine: Machine,
     stale_query: Callable[[], Awaitable[Reply]],
-    read: Callable[[State], Generator[None, None, _T]],
+    read: Callable[[State], Generator[None, None, T]],
     index: int,
     lock: trio.StrictFIFOLock | None = None,
-) -> _T | Refusal:
+) -> T | Refusal:
     """See `NodeService.read_in_steps`. `stale_query` returns once the present state is committed, with its index.
 
     Reads with the same `lock` run one after another. Otherwise each would add a step to every pass of the event loop.
@@ -62,7 +60,7 @@ async def read_in_steps(
                 await trio.lowlevel.checkpoint()
             return RELOADED
         except StopIteration as end:
-            view: _T = end.value
+            view: T = end.value
     # A leader's state is ahead of what is committed. Either the commit follows, or the state is rebuilt.
     reply = await stale_query()
     if isinstance(reply.value, Refusal):

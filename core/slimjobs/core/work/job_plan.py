@@ -103,7 +103,7 @@ def plan_job(service: JobService, first: date, last: date, *, includes_unknown: 
     for schedule in planner.read_changes():
         try:
             plan.left_out[LeftOut.REMOVED_SCHEDULE] += any(times for _, times in period.by_span(schedule.spans[:1]))
-        except (CronError, ZoneInfoNotFoundError):
+        except CronError, ZoneInfoNotFoundError:
             plan.left_out[LeftOut.REMOVED_SCHEDULE] += 1
     plan.left_out[LeftOut.PAUSED_SCHEDULE] = sum(each.present.is_paused for each in planner.listed)
     schedules = list(filter(planner.can_read, unpaused))

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
-from typing import TypeVar
 
 import anyio
 
-_T = TypeVar("_T")
-
-Callback = Callable[[_T], Awaitable[None] | None]
+type Callback[T] = Callable[[T], Awaitable[None] | None]
 
 
 def now() -> float:
@@ -21,12 +18,12 @@ async def sleep(seconds: float) -> None:
     await anyio.sleep(seconds)
 
 
-async def call(callback: Callback[_T], value: _T) -> None:
+async def call[T](callback: Callback[T], value: T) -> None:
     if isinstance(result := callback(value), Awaitable):
         await result
 
 
-async def iterate(prepare: Callable[[], Awaitable[AsyncGenerator[_T, None]]]) -> AsyncGenerator[_T, None]:
+async def iterate[T](prepare: Callable[[], Awaitable[AsyncGenerator[T]]]) -> AsyncGenerator[T]:
     """The generator that `prepare` returns. That is called at the first iteration, so `async for` needs no `await`."""
     async with aclosing(await prepare()) as items:
         async for item in items:

@@ -58,11 +58,11 @@ class AsyncScheduleOperations(AsyncClientBase):
         """One schedule. Raises `NotFound` if the job has none with this alias."""
         return JobSchedule((await self.transport.request("GET", schedule_path(job, alias))).body)
 
-    def schedules(self, job: str, *, parameters: ParameterFilter | None = None) -> AsyncGenerator[JobSchedule, None]:
+    def schedules(self, job: str, *, parameters: ParameterFilter | None = None) -> AsyncGenerator[JobSchedule]:
         """The schedules of a job, oldest first. With `parameters`, only those that have exactly these values."""
         path = transport.with_query(schedules_path(job), {"param": arguments.parameter_pairs(parameters)})
 
-        async def read() -> AsyncGenerator[JobSchedule, None]:
+        async def read() -> AsyncGenerator[JobSchedule]:
             async with aclosing(self.transport.pages(path)) as rows:
                 async for row in rows:
                     yield JobSchedule(row)

@@ -16,7 +16,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import AbstractContextManager, aclosing, asynccontextmanager, contextmanager, nullcontext, suppress
 from email.message import Message
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from .. import errors
 from ..connector import Connector
@@ -52,8 +52,6 @@ POLL_SECONDS: Final = 10.0
 
 STREAM_SILENCE_SECONDS: Final = 40.0
 """A live stream that is silent for this long is dead. A node sends a heartbeat at least every 15 s."""
-
-_T = TypeVar("_T")
 
 
 class AsyncOpenResponse:
@@ -198,7 +196,7 @@ class AsyncHttpTransport:
         return await self._send_with_retries(request, read, pauses)
 
     # A page is read whole before it is yielded, so that a slow consumer keeps no connection open.
-    async def pages(self, path: str, on_headers: OnHeaders | None = None) -> AsyncGenerator[JsonObject, None]:
+    async def pages(self, path: str, on_headers: OnHeaders | None = None) -> AsyncGenerator[JsonObject]:
         """The elements of a JSON array, and of all pages that its `Link` header leads to."""
         while path:
             page = await self.request("GET", path)
@@ -219,7 +217,7 @@ class AsyncHttpTransport:
         headers: Mapping[str, Text] | None = None,
         timeout: float | None = None,
         on_headers: OnHeaders | None = None,
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """The body of a GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
         async with self.open(path, headers, timeout) as response:
             if on_headers is not None:
@@ -250,12 +248,12 @@ class AsyncHttpTransport:
                 self._order.get().record_broken_stream(response.connection.node)
                 raise
 
-    async def _send_with_retries(
+    async def _send_with_retries[T](
         self,
         request: OutgoingRequest,
-        read: Callable[[AsyncOpenResponse], Awaitable[_T]],
+        read: Callable[[AsyncOpenResponse], Awaitable[T]],
         callers_pauses: RequestedPauses | None,
-    ) -> _T:
+    ) -> T:
         """Try the nodes in turn until one responds with success, and return the result of `read` for that response."""
         tries, pauses = AsyncTries(request), callers_pauses or self.new_pauses()
         backoff: AsyncBackoff | None = None
@@ -293,7 +291,7 @@ class AsyncHttpTransport:
         try:
             with nullcontext() if request.is_long_poll else order.expect_response(node):
                 yield
-        except (errors.RequestRefused, errors.ServerTooOld):
+        except errors.RequestRefused, errors.ServerTooOld:
             order.record_response(node, is_success=False)
             raise
         order.record_response(node, is_success=True)

@@ -191,7 +191,7 @@ class AsyncRunWatch:
 
     async def output(
         self, on_gap: OnGap, *, timestamps: bool = False, on_next_try: Callable[[str], None] = lambda _: None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """The output of all attempts, also those of later tries, in order. Waits for each attempt to start.
 
         `on_next_try` gets the id of each later try before its output.
@@ -216,7 +216,7 @@ class AsyncRunWatch:
             else:
                 return
 
-    async def follow(self, output: AsyncAttemptOutput) -> AsyncGenerator[bytes, None]:
+    async def follow(self, output: AsyncAttemptOutput) -> AsyncGenerator[bytes]:
         """An attempt's output to its end, live or from the history. Raises `RequestRefused` if neither has it."""
         self._needs_result = False
         try:
@@ -231,7 +231,7 @@ class AsyncRunWatch:
             except RequestRefused as refused:
                 raise (refused if "History" in live_error.problem else live_error) from None
 
-    async def _resuming(self, output: AsyncAttemptOutput, path: str) -> AsyncGenerator[bytes, None]:
+    async def _resuming(self, output: AsyncAttemptOutput, path: str) -> AsyncGenerator[bytes]:
         backoff, has_ended = None, False
         while True:
             responses = output.responses

@@ -188,7 +188,7 @@ class Operations(ClientBase):
         on_status: runtime.Callback[JobRun] | None = None,
         on_gap: Callable[[int, ClientError | None], None] | None = None,
         timestamps: bool = False,
-    ) -> Generator[bytes, None, None]:
+    ) -> Generator[bytes]:
         """The output of all attempts as it is written, until the run or its last try ends. Resumes after any outage.
 
         For an expired run, this yields the output that the runner has stored, or else the end that the history keeps.
@@ -203,7 +203,7 @@ class Operations(ClientBase):
             else:
                 on_gap(attempt, cause if isinstance(cause, ClientError) else None)
 
-        def prepare() -> Generator[bytes, None, None]:
+        def prepare() -> Generator[bytes]:
             ref = self._ref(run)
             return RunWatch(self.transport, ref, on_status).output(partial(report, ref), timestamps=timestamps)
 
@@ -251,7 +251,7 @@ class Operations(ClientBase):
         on_gap: Callable[[datetime, datetime], None] | None = None,
         results: bool = False,
         **filters: Unpack[RunFilters],
-    ) -> Generator[JobRun, None, None]:
+    ) -> Generator[JobRun]:
         """The matching runs, last triggered first, including expired and deleted ones. Reads a page at a time.
 
         If the filters reach into a period that the history lacks, `on_gap` gets its start and end. By default that is
@@ -267,7 +267,7 @@ class Operations(ClientBase):
                 reported.add(gap)
                 (on_gap or self._warn_of_gap)(*gap)
 
-        def read() -> Generator[JobRun, None, None]:
+        def read() -> Generator[JobRun]:
             with closing(self.transport.pages(path, on_headers)) as rows:
                 count = 0
                 while count != limit and (row := next(rows, None)) is not None:
@@ -276,15 +276,13 @@ class Operations(ClientBase):
 
         return read()
 
-    def current_runs(
-        self, job: str, *, status: str | None = None, day: date | str | None = None
-    ) -> Generator[JobRun, None, None]:
+    def current_runs(self, job: str, *, status: str | None = None, day: date | str | None = None) -> Generator[JobRun]:
         """The queue of a job in order, then its other runs that have not expired, newest first."""
         job = values.to_text("job", job)
         query = {"status": arguments.one_value("status", status), "day": arguments.day_text(day)}
         path = transport.with_query(f"/job/{transport.quote_segment(job)}", query)
 
-        def read() -> Generator[JobRun, None, None]:
+        def read() -> Generator[JobRun]:
             with closing(self.transport.pages(path)) as rows:
                 for row in rows:
                     yield JobRun({**row, "Job": job.lower()})
@@ -450,7 +448,7 @@ class Operations(ClientBase):
         until: Instant | None = None,
         on_gap: Callable[[int], None] | None = None,
         caller: str | None = None,
-    ) -> Generator[LogEvent, None, None]:
+    ) -> Generator[LogEvent]:
         """The events of the log, each once and in order, also if the connection is lost in between.
 
         They begin after the event whose `cursor` is `after`, or at the index `start`. Without either, they begin with

@@ -5,11 +5,8 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Generator
-from typing import TypeVar
 
-_T = TypeVar("_T")
-
-Callback = Callable[[_T], None]
+type Callback[T] = Callable[[T], None]
 
 
 def now() -> float:
@@ -20,11 +17,11 @@ def sleep(seconds: float) -> None:
     time.sleep(seconds)
 
 
-def call(callback: Callback[_T], value: _T) -> None:
+def call[T](callback: Callback[T], value: T) -> None:
     callback(value)
 
 
-def iterate(prepare: Callable[[], Generator[_T, None, None]]) -> Generator[_T, None, None]:
+def iterate[T](prepare: Callable[[], Generator[T]]) -> Generator[T]:
     """The generator that `prepare` returns. That is called at once, so it raises before the first iteration."""
     return prepare()
 

@@ -17,7 +17,7 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from email.message import Message
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from .. import errors
 from ..connector import Connector
@@ -53,8 +53,6 @@ POLL_SECONDS: Final = 10.0
 
 STREAM_SILENCE_SECONDS: Final = 40.0
 """A live stream that is silent for this long is dead. A node sends a heartbeat at least every 15 s."""
-
-_T = TypeVar("_T")
 
 
 class OpenResponse:
@@ -199,7 +197,7 @@ class HttpTransport:
         return self._send_with_retries(request, read, pauses)
 
     # A page is read whole before it is yielded, so that a slow consumer keeps no connection open.
-    def pages(self, path: str, on_headers: OnHeaders | None = None) -> Generator[JsonObject, None, None]:
+    def pages(self, path: str, on_headers: OnHeaders | None = None) -> Generator[JsonObject]:
         """The elements of a JSON array, and of all pages that its `Link` header leads to."""
         while path:
             page = self.request("GET", path)
@@ -219,7 +217,7 @@ class HttpTransport:
         headers: Mapping[str, Text] | None = None,
         timeout: float | None = None,
         on_headers: OnHeaders | None = None,
-    ) -> Generator[bytes, None, None]:
+    ) -> Generator[bytes]:
         """The body of a GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
         with self.open(path, headers, timeout) as response:
             if on_headers is not None:
@@ -250,12 +248,12 @@ class HttpTransport:
                 self._order.get().record_broken_stream(response.connection.node)
                 raise
 
-    def _send_with_retries(
+    def _send_with_retries[T](
         self,
         request: OutgoingRequest,
-        read: Callable[[OpenResponse], _T],
+        read: Callable[[OpenResponse], T],
         callers_pauses: RequestedPauses | None,
-    ) -> _T:
+    ) -> T:
         """Try the nodes in turn until one responds with success, and return the result of `read` for that response."""
         tries, pauses = Tries(request), callers_pauses or self.new_pauses()
         backoff: Backoff | None = None
@@ -293,7 +291,7 @@ class HttpTransport:
         try:
             with nullcontext() if request.is_long_poll else order.expect_response(node):
                 yield
-        except (errors.RequestRefused, errors.ServerTooOld):
+        except errors.RequestRefused, errors.ServerTooOld:
             order.record_response(node, is_success=False)
             raise
         order.record_response(node, is_success=True)

@@ -192,7 +192,7 @@ class RunWatch:
 
     def output(
         self, on_gap: OnGap, *, timestamps: bool = False, on_next_try: Callable[[str], None] = lambda _: None
-    ) -> Generator[bytes, None, None]:
+    ) -> Generator[bytes]:
         """The output of all attempts, also those of later tries, in order. Waits for each attempt to start.
 
         `on_next_try` gets the id of each later try before its output.
@@ -216,7 +216,7 @@ class RunWatch:
             else:
                 return
 
-    def follow(self, output: AttemptOutput) -> Generator[bytes, None, None]:
+    def follow(self, output: AttemptOutput) -> Generator[bytes]:
         """An attempt's output to its end, live or from the history. Raises `RequestRefused` if neither has it."""
         self._needs_result = False
         try:
@@ -231,7 +231,7 @@ class RunWatch:
             except RequestRefused as refused:
                 raise (refused if "History" in live_error.problem else live_error) from None
 
-    def _resuming(self, output: AttemptOutput, path: str) -> Generator[bytes, None, None]:
+    def _resuming(self, output: AttemptOutput, path: str) -> Generator[bytes]:
         backoff, has_ended = None, False
         while True:
             responses = output.responses

@@ -152,7 +152,7 @@ def _run() -> int:
         error.show(text)
         print_stderr(text.getvalue().rstrip())
         return ExitCode.USAGE
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         if sys.stderr.isatty():
             print_stderr("")  # ends the line on which the terminal has echoed ^C
         return ExitCode.INTERRUPTED

@@ -6,7 +6,7 @@ import time
 import uuid
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import Final, TypeVar, TypeVarTuple, Unpack
+from typing import Final, Unpack
 
 import trio
 
@@ -16,9 +16,6 @@ from slimjobs.deploy.cli.client import connect
 TIMEOUT_SECONDS: Final = 60.0
 POLL_SECONDS: Final = 0.2
 TRANSIENT_STATUSES: Final = frozenset({HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT})
-
-Args = TypeVarTuple("Args")
-Result = TypeVar("Result")
 
 
 async def request(url: str, method: str, path: str, body: object = None) -> ClientResponse:
@@ -42,7 +39,7 @@ async def read_output(url: str, path: str) -> str:
     return (await _with_retries(read)).decode(errors="replace").strip()
 
 
-async def _with_retries(call: Callable[[Unpack[Args]], Result], *arguments: *Args) -> Result:
+async def _with_retries[*Args, Result](call: Callable[[Unpack[Args]], Result], *arguments: *Args) -> Result:
     """Retry a call while the nodes are unreachable or unavailable, or if the connection breaks.
 
     After `TIMEOUT_SECONDS`, the last such error is raised. Any other error of `Client` is raised at once.
@@ -59,6 +56,6 @@ async def _with_retries(call: Callable[[Unpack[Args]], Result], *arguments: *Arg
         await trio.sleep(POLL_SECONDS)
 
 
-async def in_thread(call: Callable[[Unpack[Args]], Result], *arguments: *Args) -> Result:
+async def in_thread[*Args, Result](call: Callable[[Unpack[Args]], Result], *arguments: *Args) -> Result:
     """Run a blocking call in a thread. If the task is cancelled, the thread is abandoned."""
     return await trio.to_thread.run_sync(call, *arguments, abandon_on_cancel=True)

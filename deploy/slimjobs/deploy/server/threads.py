@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 import structlog
 import trio
@@ -19,7 +19,6 @@ RETRY_SECONDS: Final = 1.0
 
 _LOG_SECONDS: Final = 60.0
 
-_T = TypeVar("_T")
 _run_sync: Final = trio.to_thread.run_sync
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
@@ -41,16 +40,16 @@ class _Threads:
         self._available = trio.CapacityLimiter(math.inf)
         self._logged_at = -math.inf
 
-    async def run_sync(
+    async def run_sync[T](
         self,
-        function: Callable[..., _T],
+        function: Callable[..., T],
         *arguments: object,
         limiter: trio.CapacityLimiter | None = None,
         **options: Any,
-    ) -> _T:
+    ) -> T:
         has_started = False
 
-        def call() -> _T:
+        def call() -> T:
             nonlocal has_started
             has_started = True
             return function(*arguments)

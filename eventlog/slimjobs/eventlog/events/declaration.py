@@ -19,17 +19,14 @@ field is renamed. A field that has its default is left out of the line, so addin
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
-
-_Class = TypeVar("_Class", bound=type)
 
 
-def event(name: str, *, archive: str) -> Callable[[_Class], _Class]:
+def event[Class: type](name: str, *, archive: str) -> Callable[[Class], Class]:
     """Declares the public name and the archive form of an event. The class must also be in its module's union."""
     return _with_attributes(_public_name=name, _archive_form=archive)
 
 
-def event_part(*, archive: str) -> Callable[[_Class], _Class]:
+def event_part[Class: type](*, archive: str) -> Callable[[Class], Class]:
     """Declares the archive form of a struct that events or records contain."""
     return _with_attributes(_archive_form=archive)
 
@@ -48,8 +45,8 @@ def has_archive_form(kind: type) -> bool:
     return "_archive_form" in vars(kind)
 
 
-def _with_attributes(**attributes: str) -> Callable[[_Class], _Class]:
-    def declare(kind: _Class) -> _Class:
+def _with_attributes[Class: type](**attributes: str) -> Callable[[Class], Class]:
+    def declare(kind: Class) -> Class:
         for name, value in attributes.items():
             setattr(kind, name, value)
         return kind

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Final, TypeVar
+from typing import Final
 
 OUT_OF_DESCRIPTORS: Final = frozenset({errno.EMFILE, errno.ENFILE})
 """No file descriptors left, in this process or the system."""
@@ -20,15 +20,14 @@ RETRY_SECONDS: Final = 0.05
 
 logger: Final = logging.getLogger(__name__)
 may_wait: Final = ContextVar("may_wait", default=False)
-_T = TypeVar("_T")
 
 
-def with_descriptor(call: Callable[[], _T]) -> _T:
+def with_descriptor[T](call: Callable[[], T]) -> T:
     """Makes a call that needs a descriptor, and waits for one if this thread `may_wait`."""
     return wait_for_descriptor(call) if may_wait.get() else call()
 
 
-def wait_for_descriptor(call: Callable[[], _T]) -> _T:
+def wait_for_descriptor[T](call: Callable[[], T]) -> T:
     """Repeats a call until it no longer fails for lack of a descriptor. Blocks."""
     is_logged = False
     while True:

@@ -179,7 +179,7 @@ class LogReader:
         """
         try:
             return read_slots(self._files, MARKER, self._identity.key).one
-        except (Damage, FileNotFoundError):
+        except Damage, FileNotFoundError:
             return 0
 
     def _slot_damage(self, name: str) -> Damage | None:

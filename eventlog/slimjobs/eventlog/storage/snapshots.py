@@ -213,7 +213,7 @@ class SnapshotReader:
         finally:
             frames.close()
 
-    def frames(self) -> Generator[bytes, None, None]:
+    def frames(self) -> Generator[bytes]:
         """All frames of the state. The snapshot is known to be valid only after the last one.
 
         The file is open from now on, until the iterator is exhausted or closed. So the file may be removed meanwhile,
@@ -228,7 +228,7 @@ class SnapshotReader:
         for _ in self.frames():
             pass
 
-    def _frames(self) -> Generator[bytes, None, None]:
+    def _frames(self) -> Generator[bytes]:
         with open_file(self._files, self._name) as file:
             yield from SnapshotFile(self._location, self._files.size(file), partial(self._files.read, file)).frames()
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Set
-from typing import Final, Generic
+from typing import Final
 
 import trio
 
@@ -18,13 +18,13 @@ from slimjobs.eventlog.transport.handshake import Handshake, HandshakeRejected
 from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.eventlog.transport.limits import TransportLimits
 from slimjobs.eventlog.transport.link import Link, LinkClosed
-from slimjobs.eventlog.transport.router import M, MessageRouter
+from slimjobs.eventlog.transport.router import Addressed, MessageRouter
 from slimjobs.eventlog.transport.sockets import enable_keepalive, remote_host
 
 logger: Final = logging.getLogger(__name__)
 
 
-class InboundConnections(Generic[M]):
+class InboundConnections[M: Addressed]:
     """Accepts connections from the peers with these names."""
 
     def __init__(

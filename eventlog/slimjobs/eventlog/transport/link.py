@@ -92,7 +92,7 @@ class Link:
                 self._wake = trio.Event()
                 while self._queue:
                     await self._write(self._next_chunk())
-        except (OSError, trio.BrokenResourceError, trio.ClosedResourceError):
+        except OSError, trio.BrokenResourceError, trio.ClosedResourceError:
             self.close()
 
     def _next_chunk(self) -> bytes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import random
 from collections.abc import Callable, Mapping
-from typing import Final, Generic
+from typing import Final
 
 import msgspec
 import trio
@@ -16,13 +16,13 @@ from slimjobs.eventlog.transport.handshake import Handshake, HandshakeRejected
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
 from slimjobs.eventlog.transport.limits import TransportLimits
 from slimjobs.eventlog.transport.link import Link, LinkClosed
-from slimjobs.eventlog.transport.router import M, MessageRouter
+from slimjobs.eventlog.transport.router import Addressed, MessageRouter
 from slimjobs.eventlog.transport.sockets import DialError, PeerAddress, dial
 
 logger: Final = logging.getLogger(__name__)
 
 
-class OutboundConnection(Generic[M]):
+class OutboundConnection[M: Addressed]:
     """Keeps a connection to this peer."""
 
     def __init__(

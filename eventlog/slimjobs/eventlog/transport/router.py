@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 import msgspec
 
@@ -24,10 +24,7 @@ class Addressed(Protocol):
     def to(self) -> NodeId: ...
 
 
-M = TypeVar("M", bound=Addressed)
-
-
-class Codec(Protocol[M]):
+class Codec[M: Addressed](Protocol):
     """Converts messages to bytes and back."""
 
     def encode(self, message: M) -> bytes:
@@ -37,10 +34,10 @@ class Codec(Protocol[M]):
         """Decodes a message. Raises `MsgspecError` or `ValueError` if it is invalid or not from its sender."""
 
 
-Deliver = Callable[[Sequence[M | PeerConnected | PeerDisconnected]], None]
+type Deliver[M: Addressed] = Callable[[Sequence[M | PeerConnected | PeerDisconnected]], None]
 
 
-class MessageRouter(Generic[M]):
+class MessageRouter[M: Addressed]:
     """Knows all open links. There is at most one to each node: the newest."""
 
     def __init__(self, codec: Codec[M], deliver: Deliver[M], frame_bytes: int) -> None:

@@ -7,7 +7,6 @@ keep. Messages arrive in order on a connection, but may be lost with it, or in a
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Generic
 
 import trio
 
@@ -17,12 +16,12 @@ from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.eventlog.transport.incoming import InboundConnections
 from slimjobs.eventlog.transport.limits import DEFAULT_LIMITS, TransportLimits
 from slimjobs.eventlog.transport.outgoing import OutboundConnection
-from slimjobs.eventlog.transport.router import Codec, Deliver, M, MessageRouter
+from slimjobs.eventlog.transport.router import Addressed, Codec, Deliver, MessageRouter
 from slimjobs.eventlog.transport.sockets import PeerAddress
 from slimjobs.eventlog.transport.tls import TlsContexts, TlsFiles
 
 
-class Transport(Generic[M]):
+class Transport[M: Addressed]:
     """All connections of a node.
 
     `peers` are the initial peers; the one called `own_name` is skipped. `own_hello` is called for every connection.

@@ -66,7 +66,7 @@ def _content(path: str) -> bytes:
 def _response(path: str, media_type: str, if_none_match: bytes) -> HttpResponse | None:
     try:
         content = _content(path)
-    except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
+    except FileNotFoundError, NotADirectoryError, IsADirectoryError:
         return None
     response = HttpResponse(200, content, f"{media_type}; charset=utf-8".encode(), _SECURITY_HEADERS)
     return unless_current(with_etag(response), if_none_match)

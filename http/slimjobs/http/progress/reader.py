@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Hashable
 from contextlib import suppress
-from typing import Final, Generic, TypeVar
+from typing import Final
 from weakref import WeakValueDictionary
 
 import trio
@@ -35,22 +35,20 @@ MAX_SHARED: Final = 256
 MAX_LOGGED: Final = 1024
 """Beyond these, the oldest entry is forgotten early. That only causes a further read, or a further log message."""
 
-_T = TypeVar("_T")
 
-
-class _Recent(Generic[_T]):
+class _Recent[T]:
     """Keeps up to `limit` values, each for `seconds`."""
 
     def __init__(self, seconds: float, limit: int) -> None:
         self._seconds, self._limit = seconds, limit
-        self._entries = OrderedDict[Hashable, tuple[float, _T]]()
+        self._entries = OrderedDict[Hashable, tuple[float, T]]()
 
-    def get(self, key: Hashable) -> _T | None:
+    def get(self, key: Hashable) -> T | None:
         while self._entries and next(iter(self._entries.values()))[0] <= trio.current_time():
             self._entries.popitem(last=False)
         return self._entries[key][1] if key in self._entries else None
 
-    def add(self, key: Hashable, value: _T) -> None:
+    def add(self, key: Hashable, value: T) -> None:
         """A key that is present keeps its value and its time."""
         self._entries.setdefault(key, (trio.current_time() + self._seconds, value))
         if len(self._entries) > self._limit:

@@ -12,7 +12,7 @@ reported together, each with a JSON pointer.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 import msgspec
 
@@ -24,8 +24,6 @@ from slimjobs.eventlog.plural import plural
 from slimjobs.http.context import BadRequest
 
 WHITESPACE: Final = b" \t\r\n"
-
-_T = TypeVar("_T")
 
 
 class BadBody(BadRequest):
@@ -49,8 +47,8 @@ class BodyValues(msgspec.Struct, frozen=True):
 
     by_key: Mapping[str, object]
 
-    def __getitem__(self, field: Field[_T]) -> _T | None:
-        return cast("_T | None", self.by_key[field.key])
+    def __getitem__[T](self, field: Field[T]) -> T | None:
+        return cast("T | None", self.by_key[field.key])
 
 
 class Body:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Annotated, Any, Final, Generic, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 from urllib.parse import parse_qs, quote
 
 import msgspec
@@ -34,26 +34,22 @@ _INTEGER: Final = re.compile(r"[0-9]{1,15}")
 
 _KEEP_ENCODED: Final = "slimjobs.keep_encoded"
 
-_T = TypeVar("_T")
-_T_co = TypeVar("_T_co", covariant=True)
-_Default = TypeVar("_Default", bound=int | None)
 
-
-class Repeated(msgspec.Struct, Generic[_T_co], frozen=True):
+class Repeated[T](msgspec.Struct, frozen=True):
     """The parser of a query parameter that may be given many times, as `name` or as `name[]`.
 
     `parse` gets all its texts in order, at least one. Declare such a parameter with the schema of an array.
     """
 
-    parse: Callable[[Sequence[str]], _T_co | None]
+    parse: Callable[[Sequence[str]], T | None]
 
 
-def comma_list(parse: Callable[[str], _T | None]) -> Repeated[_T]:
+def comma_list[T](parse: Callable[[str], T | None]) -> Repeated[T]:
     """The parser of a list with commas, for which `id=A&id=B` means `id=A,B`. Its schema is that of the one text."""
     return Repeated(lambda texts: parse(",".join(texts)))
 
 
-class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
+class Parameter[T](msgspec.Struct, frozen=True, eq=False):
     """A parameter in the path, the query or the headers.
 
     `parse` returns None for a text that is not what is `expected`. An absent parameter has the value `default`;
@@ -66,8 +62,8 @@ class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     schema: Schema
     example: object
     description: str
-    parse: Callable[[str], _T_co | None] | Repeated[_T_co]
-    default: _T_co
+    parse: Callable[[str], T | None] | Repeated[T]
+    default: T
     expected: str = ""
     required: bool = False
     logged_as: LoggedRead | None = None
@@ -140,12 +136,12 @@ class RouteArguments:
         if problems:
             raise bad_request(*problems)
 
-    def __getitem__(self, parameter: Parameter[_T]) -> _T:
-        value: _T = self._values[parameter]
+    def __getitem__[T](self, parameter: Parameter[T]) -> T:
+        value: T = self._values[parameter]
         return value
 
 
-def _parse(parameter: Parameter[_T], texts: Sequence[str]) -> _T | None:
+def _parse[T](parameter: Parameter[T], texts: Sequence[str]) -> T | None:
     if isinstance(parameter.parse, Repeated):
         return parameter.parse.parse(texts)
     return parameter.parse(texts[0])
@@ -194,9 +190,9 @@ def in_path(name: str, pattern: str, example: str, description: str, **schema: o
     return Parameter(name, "path", {"type": "string", "pattern": pattern, **schema}, example, description, str, "")
 
 
-def integer(
-    name: str, minimum: int, maximum: int, default: _Default, example: int, description: str
-) -> Parameter[int | _Default]:
+def integer[Default: int | None](
+    name: str, minimum: int, maximum: int, default: Default, example: int, description: str
+) -> Parameter[int | Default]:
     """A whole number within bounds."""
 
     def parse(text: str) -> int | None:
@@ -217,7 +213,7 @@ def integer(
     )
 
 
-def one_of(name: str, values: Sequence[_T], example: str, description: str) -> Parameter[_T | None]:
+def one_of[T](name: str, values: Sequence[T], example: str, description: str) -> Parameter[T | None]:
     """One of some values, in upper or lower case."""
     texts = [str(value) for value in values]
     by_text = {text.lower(): value for text, value in zip(texts, values, strict=True)}

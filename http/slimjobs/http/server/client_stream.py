@@ -158,7 +158,7 @@ class ClientStream:
                 await trio.lowlevel.wait_readable(self.socket)
                 with suppress(BlockingIOError):
                     received = os.read(self.socket.fileno(), READ_BYTES - len(self.buffer))
-        except (OSError, trio.BrokenResourceError):  # a broken TLS stream raises without yielding
+        except OSError, trio.BrokenResourceError:  # a broken TLS stream raises without yielding
             await trio.lowlevel.checkpoint()
             return False
         self.buffer += received

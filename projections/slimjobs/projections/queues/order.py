@@ -15,7 +15,7 @@ from array import array
 from bisect import bisect_left, insort
 from collections.abc import Iterator
 from itertools import accumulate, islice
-from typing import Final, TypeVar
+from typing import Final
 
 from slimjobs.eventlog.events.definitions import MAX_PRIORITY, MIN_PRIORITY, Overrides
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
@@ -32,8 +32,6 @@ DEFAULT_BAND = MAX_PRIORITY
 
 END_PLACE: Final = (MAX_PRIORITY - MIN_PRIORITY + 1) << ORDINAL_BITS
 """Higher than every place."""
-
-_Key = TypeVar("_Key")
 
 
 def band_of(overrides: Overrides) -> int:
@@ -139,7 +137,7 @@ class PlaceSet:
             yield from _ordinals(chunk, mask)
 
 
-def add_place(sets: dict[_Key, PlaceSet], key: _Key, place: int) -> bool:
+def add_place[Key](sets: dict[Key, PlaceSet], key: Key, place: int) -> bool:
     """Adds a place to the set under this key. Returns True if it had to create that set."""
     if is_new := key not in sets:
         sets[key] = PlaceSet()
@@ -147,7 +145,7 @@ def add_place(sets: dict[_Key, PlaceSet], key: _Key, place: int) -> bool:
     return is_new
 
 
-def remove_place(sets: dict[_Key, PlaceSet], key: _Key, place: int) -> bool:
+def remove_place[Key](sets: dict[Key, PlaceSet], key: Key, place: int) -> bool:
     """Removes a place from the set under this key. Drops the set, and returns True, if it is then empty."""
     places = sets[key]
     places.remove(place)

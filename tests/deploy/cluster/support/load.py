@@ -114,7 +114,7 @@ class LoadClient:
             connection.request(method, path, content, dict(headers or {}))
             response = connection.getresponse()
             result = json.loads(response.read())
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             self._connections.pop(node).close()
             raise ConnectionLost from None
         index = int(response.headers.get("X-SlimFaas-Index", -1))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Index, Membership, Message, NodeId, Options, Term
 from slimjobs.eventlog.raft.messages import Append, AppendResponse, HeartbeatResponse, VoteRequest, VoteResponse
@@ -14,8 +13,6 @@ LEARNER = Membership((NodeId(2), NodeId(3)), (NodeId(1),))
 """Node 1 is only a learner."""
 PLAIN = Options(pre_vote=False, check_quorum=False)
 ME, A, B, C, D = map(NodeId, range(1, 6))
-
-M = TypeVar("M", bound=Message)
 
 
 def entries(*terms: int, after: int = 0) -> tuple[Entry, ...]:
@@ -56,7 +53,7 @@ def step(node: Node, *messages: Message) -> list[Message]:
     return responses
 
 
-def only(kind: type[M], messages: Sequence[Message]) -> list[M]:
+def only[M: Message](kind: type[M], messages: Sequence[Message]) -> list[M]:
     return [message for message in messages if isinstance(message, kind)]
 
 

@@ -126,7 +126,7 @@ def read_keys(path: Path) -> tuple[tuple[VerifierKey, ...], SigningKey | None]:
         return key.verifiers, key
     except TextFileError as error:
         raise ArchiveMismatch(f"cannot read the key {path}: {error}") from None
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         raise ArchiveMismatch(f"{path} is not a key from 'slimjobs audit keygen', or it is damaged") from None
 
 

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cache, lru_cache
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, Final, NamedTuple, TypeVar, get_args, get_origin
+from typing import Any, Final, NamedTuple, get_args, get_origin
 
 import msgspec
 
@@ -35,7 +35,6 @@ _COMMON_KEYS: Final = ("index", "event", "at", "cause", "type", "actor")
 """The keys of a line that are not fields of its event."""
 
 Json = Any  # Python has no exact type for JSON, nor for the field of any struct
-_Struct = TypeVar("_Struct", bound=msgspec.Struct)
 
 
 class _Codec(NamedTuple):
@@ -102,7 +101,7 @@ def decode_records(lines: Iterable[bytes]) -> Iterator[tuple[Index, Record]]:
         raise ArchiveMismatch(f"a line cannot be read ({error}); a newer version may have written it") from None
 
 
-def with_digests(struct: _Struct, digest_key: bytes | None) -> _Struct:
+def with_digests[Struct: msgspec.Struct](struct: Struct, digest_key: bytes | None) -> Struct:
     """An event, or a struct within one, with digests for its secrets: as it would be read back from a line."""
     fields = zip(line_fields(type(struct)), msgspec.structs.astuple(struct), strict=True)
     values = (
@@ -170,7 +169,7 @@ def _read_event(first: Json, extra_lines: list[Json]) -> Event:
     return _read_struct(_EVENT_KINDS[first["type"]], fields, extra_lines)
 
 
-def _read_struct(kind: type[_Struct], fields: Json, extra_lines: Iterable[Json] = ()) -> _Struct:
+def _read_struct[Struct: msgspec.Struct](kind: type[Struct], fields: Json, extra_lines: Iterable[Json] = ()) -> Struct:
     values: list[object] = []
     unread = dict(fields)
     for name, default, codec, line_type, annotation in line_fields(kind):

@@ -7,7 +7,7 @@ when all are read. A text with such an error is parsed again, to find its line.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -38,8 +38,6 @@ from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.names import lower_case
 from slimjobs.eventlog.plural import plural
-
-T = TypeVar("T")
 
 IGNORED_KEYS: Final = r"^(x-|\$schema$)"
 """Top-level keys that hold YAML's anchors, or tell an editor where the schema is."""
@@ -262,7 +260,7 @@ def _read_pool(location: JsonLocation) -> DeclaredPool:
     return DeclaredPool(slots or 0, fields.get("MinHoldSeconds", IntegerReader(0, MAX_HOLD_SECONDS)) or 0)
 
 
-def _by_name(reader: Reader[T], name_error: Callable[[str], str | None]) -> Reader[dict[str, T]]:
+def _by_name[T](reader: Reader[T], name_error: Callable[[str], str | None]) -> Reader[dict[str, T]]:
     """A reader for an object whose keys are names. They are converted to lower case, and must be unique."""
 
     def read(location: JsonLocation) -> dict[str, T]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -18,8 +18,6 @@ NEW_SCHEDULE_BYTES: Final = 768
 It covers what a node keeps besides the fields, such as a queue, counters and rows of the history.
 """
 
-_T = TypeVar("_T")
-
 
 def sharing_unchanged(configuration: Configuration, previous: Configuration) -> Configuration:
     """An equal configuration that uses the previous one's objects for the jobs and schedules that have not changed.
@@ -27,7 +25,7 @@ def sharing_unchanged(configuration: Configuration, previous: Configuration) -> 
     The state refers to those objects too. New copies would also keep the memory around them from being returned.
     """
 
-    def shared(new: Mapping[str, _T], old: Mapping[str, _T]) -> dict[str, _T]:
+    def shared[T](new: Mapping[str, T], old: Mapping[str, T]) -> dict[str, T]:
         return {name: old[name] if old.get(name) == value else value for name, value in new.items()}
 
     return msgspec.structs.replace(

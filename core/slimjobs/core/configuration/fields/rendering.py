@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -11,8 +11,6 @@ from slimjobs.core.configuration.fields import job_fields
 from slimjobs.eventlog.events import definitions
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.runs.parameters import may_see, typed_value
-
-_Job = TypeVar("_Job", bound=definitions.Definition | definitions.Overrides)
 
 
 class VariableJson(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -155,7 +153,7 @@ def visible_overrides(overrides: definitions.Overrides, shown: Container[str], v
     return msgspec.structs.replace(visible, parameters=values)
 
 
-def redact(job: _Job) -> _Job:
+def redact[Job: definitions.Definition | definitions.Overrides](job: Job) -> Job:
     """A definition or overrides without the values that external callers may not see."""
     changes = {
         field.name: hide(value)

@@ -8,16 +8,13 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.configuration.quantities import NANO, parse_quantity
 from slimjobs.core.configuration.settings.logs_url import PLACEHOLDERS, LogsUrl
-
-T = TypeVar("T")
-E = TypeVar("E", bound=enum.StrEnum)
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -28,7 +25,7 @@ UNSET: Final = "\0"
 
 
 @dataclass(frozen=True)
-class SettingType(Generic[T]):
+class SettingType[T]:
     """How the text of a setting is read. `read` raises ValueError for what it does not accept."""
 
     description: str
@@ -101,7 +98,7 @@ def port(minimum: int = 0) -> SettingType[int]:
     return SettingType(f"a port, {minimum} to 65535", integer(minimum, 65535).read)
 
 
-def one_of(words: type[E]) -> SettingType[E]:
+def one_of[E: enum.StrEnum](words: type[E]) -> SettingType[E]:
     """A value of an enumeration, in any case."""
     by_folded = {word.value.casefold(): word for word in words}
 
@@ -125,7 +122,7 @@ def matching(pattern: str, description: str) -> SettingType[str]:
     return SettingType(description, read)
 
 
-def optional(kind: SettingType[T]) -> SettingType[T | None]:
+def optional[T](kind: SettingType[T]) -> SettingType[T | None]:
     """The same type, but an empty string gives None."""
     return SettingType(kind.description, lambda text: kind.read(text) if text else None)
 

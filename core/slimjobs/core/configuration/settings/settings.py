@@ -20,7 +20,7 @@ from slimjobs.core.configuration.settings import setting_types as kinds
 from slimjobs.core.configuration.settings.earlier_variables import read_earlier_variables
 from slimjobs.core.configuration.settings.host import Environment
 from slimjobs.core.configuration.settings.logs_url import LogsUrl
-from slimjobs.core.configuration.settings.setting_types import Network, Peer, RunnerAddress, SettingType, T
+from slimjobs.core.configuration.settings.setting_types import Network, Peer, RunnerAddress, SettingType
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.json.relaxed import shortened
 from slimjobs.core.visible_text import visible
@@ -87,7 +87,7 @@ class Setting:
         return self.default.of(host, orchestrator) if isinstance(self.default, EnvironmentDefault) else self.default
 
 
-def setting(key: str, kind: SettingType[T], default: str | EnvironmentDefault, meaning: str) -> T:
+def setting[T](key: str, kind: SettingType[T], default: str | EnvironmentDefault, meaning: str) -> T:
     """A field of `Settings`. Like `dataclasses.field`, it has the type of the value that the field will hold."""
     field: T = dataclasses.field(metadata={"setting": Setting(key, kind, default, meaning)})
     return field

@@ -97,7 +97,7 @@ def first_container(template: bytes | None) -> TemplateContainer:
         return TemplateContainer()
     try:
         return msgspec.convert(msgspec.json.decode(template)["spec"]["containers"][0], TemplateContainer)
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return TemplateContainer()
     except msgspec.ValidationError:
         return TemplateContainer(env_from=[_Import()])

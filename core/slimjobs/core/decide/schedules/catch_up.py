@@ -9,7 +9,7 @@ Take a daily report with a window of three days, whose service is back after fiv
 from __future__ import annotations
 
 from collections import deque
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -34,8 +34,6 @@ MAX_GAP_MS: Final = 31 * DAY_MS
 
 _MINUTE_MS: Final = 60_000
 
-_Event = TypeVar("_Event")
-
 
 def is_gap_caught_up(state: State, schedule: Schedule, first: int, at: int) -> bool:
     """Whether times may wait if they are skipped at the time `at`, beginning with `first`."""
@@ -43,7 +41,7 @@ def is_gap_caught_up(state: State, schedule: Schedule, first: int, at: int) -> b
     return window > 0 and at - first <= max(window, MAX_GAP_MS)
 
 
-def completed(state: State, schedule: Schedule, event: _Event, calendar: Calendar, at: int) -> _Event:
+def completed[Event](state: State, schedule: Schedule, event: Event, calendar: Calendar, at: int) -> Event:
     """The event with the fields for `CatchUpSeconds`. Other events, and those of other schedules, are unchanged."""
     if not isinstance(event, ScheduleFired | ScheduleMadeUp | ScheduleSkipped) or not window_ms(state, schedule):
         return event

@@ -7,21 +7,16 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Mapping
-from typing import TypeVar
 
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.cron.passed_over import period_days
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.inputs import encoded_input
 
-_Old = TypeVar("_Old")
-_New = TypeVar("_New")
-_Id = TypeVar("_Id")
 
-
-def pair_schedules(
-    removed: Mapping[_Old, Plan], added: Mapping[_New, Plan], catches_up: Callable[[Plan], bool]
-) -> dict[_New, _Old]:
+def pair_schedules[Old, New](
+    removed: Mapping[Old, Plan], added: Mapping[New, Plan], catches_up: Callable[[Plan], bool]
+) -> dict[New, Old]:
     """Map each added schedule that is an edit of a removed one to that removed schedule.
 
     Schedules are matched by the same times and input, then by the same input, then by the same times. If one removed
@@ -33,7 +28,7 @@ def pair_schedules(
     A new schedule that `catches_up` must share its expression or its input with the old one. Otherwise it may be
     another customer's, and must take over neither the missing times nor the days that are done.
     """
-    pairs: dict[_New, _Old] = {}
+    pairs: dict[New, Old] = {}
     old, new = dict(removed), dict(added)
     likenesses: tuple[tuple[Callable[[Plan], Hashable], bool], ...] = (
         (lambda plan: (plan.timing, encoded_input(plan.overrides)), False),
@@ -73,8 +68,8 @@ def _time_of_day(plan: Plan) -> tuple[object, ...]:
     return period_days(expression) or 0, *(each.values for each in fields)
 
 
-def _grouped(plans: Mapping[_Id, Plan], key: Callable[[Plan], Hashable]) -> dict[Hashable, list[_Id]]:
-    groups: dict[Hashable, list[_Id]] = defaultdict(list)
+def _grouped[Id](plans: Mapping[Id, Plan], key: Callable[[Plan], Hashable]) -> dict[Hashable, list[Id]]:
+    groups: dict[Hashable, list[Id]] = defaultdict(list)
     for each, plan in plans.items():
         groups[key(plan)].append(each)
     return groups

@@ -7,7 +7,6 @@ compares its own part of the definitions.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 import msgspec
 
@@ -54,9 +53,6 @@ class _Parts(msgspec.Struct, rename="camel"):
         return *(self.containers or ()), *(self.init_containers or ())
 
 
-_Spec = TypeVar("_Spec", _Placement, _Parts)
-
-
 def has_changed(state: State, job: str, definition: int, part: Callable[[Definition], object]) -> bool:
     """Whether the job now differs in this part from the definition with this number.
 
@@ -94,7 +90,7 @@ def _requests(resources: Resources | _Resources) -> dict[str, object]:
     return {**(resources.limits or {}), **(resources.requests or {})}
 
 
-def _pod_spec(definition: Definition, fields: type[_Spec]) -> _Spec:
+def _pod_spec[Spec: (_Placement, _Parts)](definition: Definition, fields: type[Spec]) -> Spec:
     try:
         return msgspec.convert(msgspec.json.decode(definition.pod_template or b"{}").get("spec") or {}, fields)
     except msgspec.ValidationError:

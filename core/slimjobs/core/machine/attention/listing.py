@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -42,8 +42,6 @@ _SUMMARIES: Final[dict[str, tuple[str, str, str]]] = {
 }
 """The kinds to which `MAX_LISTED` applies, with the two texts and the remedy of the entry that counts the rest."""
 
-_T = TypeVar("_T")
-
 
 def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since: int) -> Steps[AttentionList]:
     """Faults come before notices. Among each, those of the service come first, and then the jobs by name.
@@ -69,7 +67,7 @@ def count_faults(
     return count
 
 
-def _confirmed(state: State, search: Callable[[], Steps[_T]], has_fault: Callable[[_T], bool]) -> Steps[_T]:
+def _confirmed[T](state: State, search: Callable[[], Steps[T]], has_fault: Callable[[T], bool]) -> Steps[T]:
     """Repeats a search that has found no fault while the state was changing.
 
     Say a late run fails after the failures were read, and before the late work is. The search then sees neither fault.

@@ -7,11 +7,10 @@ pause.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 
-_Kind: TypeAlias = tuple[str, AttentionSeverity]
+type _Kind = tuple[str, AttentionSeverity]
 
 
 def shortened(entries: Sequence[AttentionEntry], limit: int) -> list[AttentionEntry]:

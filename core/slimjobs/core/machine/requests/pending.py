@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import msgspec
 
@@ -88,10 +88,7 @@ class HasRequest(Protocol):
     def request(self) -> PendingRequest: ...
 
 
-H = TypeVar("H", bound=HasRequest)
-
-
-class RequestQueue(deque[H]):
+class RequestQueue[H: HasRequest](deque[H]):
     """Deadlines usually rise along the queue, so the first request has the earliest.
 
     A request that was forwarded and came back may have an earlier deadline. Then all are searched.

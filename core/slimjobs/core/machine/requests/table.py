@@ -6,7 +6,7 @@ import operator
 from collections.abc import Callable, Iterable
 from functools import reduce
 from inspect import isgeneratorfunction
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
@@ -19,8 +19,6 @@ from slimjobs.core.machine.stepping import Steps
 from slimjobs.projections import views
 from slimjobs.projections.metrics.gauges import Gauges, with_missing_times
 from slimjobs.projections.schedules.backups import BackupView, backup_view
-
-Q = TypeVar("Q", bound=queries.Query)
 
 MAX_WAIT_SECONDS: Final = 60.0
 
@@ -37,7 +35,7 @@ class QueryContext(reads.ReadContext, frozen=True, kw_only=True):
     """Only the leader may call it, so its query is never sent as a stale one."""
 
 
-class QuerySpec(msgspec.Struct, Generic[Q], frozen=True):
+class QuerySpec[Q: queries.Query](msgspec.Struct, frozen=True):
     """One row. No field has a default, so none can be forgotten."""
 
     query: type[Q]

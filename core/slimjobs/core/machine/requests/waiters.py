@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Generic, TypeVar
 
 from slimjobs.core.machine.inputs import Token
 from slimjobs.eventlog.events.runs import RunId
 
-T = TypeVar("T")
 
-
-class RunWaiters(Generic[T]):
+class RunWaiters[T]:
     """The waiters of each run, with their deadlines (monotonic ns)."""
 
     def __init__(self) -> None:

@@ -27,7 +27,7 @@ class SnapshotPage(msgspec.Struct, frozen=True, rename="pascal"):
 class BackupService(Protocol):
     """The full backups of a running node."""
 
-    async def open(self, committed: Index) -> AsyncGenerator[bytes, None]:
+    async def open(self, committed: Index) -> AsyncGenerator[bytes]:
         """The bytes of a backup that has at least the log up to `committed`.
 
         Raises `BackupUnavailable` or `HistoryError`. A later failure is reported in the bytes.
@@ -40,7 +40,7 @@ class BackupService(Protocol):
 class NoBackups:
     """The backups of a node that was assembled without a directory."""
 
-    async def open(self, committed: Index) -> AsyncGenerator[bytes, None]:
+    async def open(self, committed: Index) -> AsyncGenerator[bytes]:
         """See `BackupService`."""
         raise BackupUnavailable("This node has no data directory.")
 

@@ -18,7 +18,7 @@ import hashlib
 import re
 import struct
 from collections.abc import Callable, Iterator
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -34,7 +34,6 @@ _MAX_LINE_BYTES: Final = 32
 _HEAD: Final = struct.Struct("<BI")
 _CHECKSUM_BYTES: Final = 32
 
-_T = TypeVar("_T")
 
 Read = Callable[[int], bytes]
 """Returns that many bytes, or fewer at the end of the file."""
@@ -80,7 +79,7 @@ class Block(NamedTuple):
     kind: BlockKind
     payload: bytes
 
-    def decode(self, kind: type[_T]) -> _T:
+    def decode[T](self, kind: type[T]) -> T:
         """The payload as a value. Raises `BrokenBackup`."""
         try:
             return msgspec.msgpack.decode(self.payload, type=kind)

@@ -10,7 +10,7 @@ import os
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import BinaryIO, Final, TypeVar
+from typing import BinaryIO, Final
 
 import msgspec
 import structlog
@@ -24,7 +24,6 @@ from slimjobs.eventlog.storage.files import write_atomically
 
 NAME: Final = "schedule-jobs-backup.json"
 
-_T = TypeVar("_T", BackupHead, BackupSummary)
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.backup")
 
@@ -44,7 +43,7 @@ class BackupFolder:
         """Like `load`, but without the schedules, and in constant memory."""
         return self._read(read_summary)
 
-    def _read(self, read: Callable[[BinaryIO], _T]) -> _T | None:
+    def _read[T: (BackupHead, BackupSummary)](self, read: Callable[[BinaryIO], T]) -> T | None:
         try:
             with self.file.open("rb") as file:
                 found = read(file)

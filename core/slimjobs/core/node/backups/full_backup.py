@@ -45,7 +45,7 @@ class FullBackups:
         self._is_running = False
         self._thread = trio.CapacityLimiter(1)
 
-    async def open(self, committed: Index) -> AsyncGenerator[bytes, None]:
+    async def open(self, committed: Index) -> AsyncGenerator[bytes]:
         """See `BackupService`."""
         self._check_idle()
         with trio.move_on_after(CATCH_UP_SECONDS):
@@ -87,7 +87,7 @@ class FullBackups:
         return index
 
     # A generator that is never started does not run its `finally`. So `_is_running` is set in here, and not in `open`.
-    async def _stream(self, begin: BackupBegin, settled: Index) -> AsyncGenerator[bytes, None]:
+    async def _stream(self, begin: BackupBegin, settled: Index) -> AsyncGenerator[bytes]:
         writer = BlockWriter(begin)
         yield writer.first
         try:
@@ -103,7 +103,7 @@ class FullBackups:
             _log.warning("a backup could not be finished", reason=_reason(error))
             yield writer.value(BlockKind.FAILURE, _reason(error))
 
-    async def _blocks(self, writer: BlockWriter, snapshot: Index, settled: Index) -> AsyncGenerator[bytes, None]:
+    async def _blocks(self, writer: BlockWriter, snapshot: Index, settled: Index) -> AsyncGenerator[bytes]:
         if snapshot:
             offset, size = 0, 1
             while offset < size:

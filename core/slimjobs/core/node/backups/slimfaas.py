@@ -107,7 +107,7 @@ def _convert_entry(key: str, guid: str, entry: msgspec.Raw, now_ms: int) -> msgs
         reader = memory_pack.MemoryPackReader(base64.b64decode(msgspec.json.decode(entry, type=str), validate=True))
         fields = _SCHEDULE(reader)
         reader.end()
-    except (msgspec.MsgspecError, ValueError):
+    except msgspec.MsgspecError, ValueError:
         raise UnusableBackup("it is not a string in base64") from None
     except memory_pack.MemoryPackError as error:
         raise UnusableBackup(f"it is not a schedule in MemoryPack: {error}") from None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 from slimjobs.core.decide.commands import DismissRun, DismissSchedule
 from slimjobs.core.decide.errors import Refusal
@@ -28,8 +28,6 @@ from slimjobs.projections.history.marks import Axis, Mark
 from slimjobs.projections.history.rows import StoredRun
 
 TOO_SLOW: Final = "The query took too long and was cancelled. Narrow it by job or by time."
-
-_T = TypeVar("_T")
 
 
 class HistoryError(Exception):
@@ -211,18 +209,18 @@ class HistoryService(Protocol):
     def revision(self) -> int:
         """Grows whenever results may change without a new record, as when rows are trimmed, refilled or lost."""
 
-    def export_before(self, first_index: int) -> AsyncGenerator[bytes, None]:
+    def export_before(self, first_index: int) -> AsyncGenerator[bytes]:
         """The history before this index in chunks, for a log that begins there. Raises `HistoryError`."""
 
-    async def read(
+    async def read[T](
         self,
-        query: Callable[[HistoryQueries], _T],
+        query: Callable[[HistoryQueries], T],
         *,
         viewer: Rights,
         stale: bool = False,
         wait: bool = True,
         read_index: int | None = None,
-    ) -> _T:
+    ) -> T:
         """Run `query` in a thread, for a limited time. Raises `HistoryError`.
 
         It sees all that was acknowledged before; with `stale`, all that this node has. Without `wait`, a store that
@@ -238,18 +236,18 @@ class NoHistory:
     health = HistoryHealth()
     revision = 0
 
-    def export_before(self, first_index: int) -> AsyncGenerator[bytes, None]:
+    def export_before(self, first_index: int) -> AsyncGenerator[bytes]:
         """See `HistoryService`."""
         raise HistoryUnavailable("This node keeps no history.")
 
-    async def read(
+    async def read[T](
         self,
-        query: Callable[[HistoryQueries], _T],
+        query: Callable[[HistoryQueries], T],
         *,
         viewer: Rights,
         stale: bool = False,
         wait: bool = True,
         read_index: int | None = None,
-    ) -> _T:
+    ) -> T:
         """See `HistoryService`."""
         raise HistoryUnavailable("This node keeps no history.")

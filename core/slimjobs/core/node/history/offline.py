@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from slimjobs.core.node.history.api import HistoryDamaged, HistoryError, HistoryQueries, HistoryUnavailable
 from slimjobs.core.node.history.copies.transfer import import_chunk
@@ -41,8 +41,6 @@ REBUILDS: Final = 5
 """How often a rebuild is tried. It fails if a running node removes the part of the log that it is reading."""
 
 OnProgress = Callable[[int, int], None]
-
-_T = TypeVar("_T")
 
 
 @contextmanager
@@ -102,7 +100,7 @@ class _RebuildingReader(HistoryReader):
         super().__init__(connection, ALL_ROWS)
         self._rebuild, self._log_first_index = rebuild, log_first_index
 
-    def transact(self, query: Callable[[], _T]) -> _T:
+    def transact[T](self, query: Callable[[], T]) -> T:
         with suppress(HistoryDamaged):
             return super().transact(query)
         self.tables = Tables(self._rebuild())

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -47,7 +47,7 @@ OUTPUT_SOURCE: Final = "X-SlimFaas-Output"
 OUTPUT_ATTEMPT: Final = "X-SlimFaas-Attempt"
 OUTPUT_TRUNCATED: Final = "X-SlimFaas-Truncated"
 
-JsonValue: TypeAlias = Any  # msgspec neither decodes nor describes `object`
+JsonValue = Any  # msgspec neither decodes nor describes `object`
 
 _NO_DEFINITION: Final = Definition()
 _REQUESTED: Final = (run_events.RunEnqueued, run_events.RunStopping, run_events.RunFailed, run_events.RunDeleted)

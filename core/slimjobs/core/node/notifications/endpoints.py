@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from base64 import b64encode
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import SplitResult, unquote_to_bytes
 
 import msgspec
@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from slimjobs.core.configuration.fields.mail_url import MailUrl
 
 MAX_FILE_BYTES: Final = 8192
-
-T = TypeVar("T")
 
 
 class WebhookError(Exception):
@@ -86,7 +84,7 @@ def load_endpoint(webhook: Webhook) -> Endpoint | MailUrl:
 
 
 # Not even the name of the file or variable is quoted: it may be the credential itself, under the wrong key.
-def load_credential(credential: Credential, parse: Callable[[str], T]) -> T:
+def load_credential[T](credential: Credential, parse: Callable[[str], T]) -> T:
     """Raises `WebhookError`. Blocks on the disk: call it in a thread."""
     text = credential.text
     if credential.key.endswith("Variable"):

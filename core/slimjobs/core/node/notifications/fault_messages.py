@@ -247,7 +247,7 @@ def _local_text(fault: Fault) -> str:
     def convert(time: re.Match[str]) -> str:
         try:
             return datetime.fromisoformat(time[0]).astimezone(ZoneInfo(fault.time_zone)).isoformat()
-        except (ValueError, OverflowError, ZoneInfoNotFoundError):  # an operator's note, or a zone that this node lacks
+        except ValueError, OverflowError, ZoneInfoNotFoundError:  # an operator's note, or a zone that this node lacks
             return time[0]
 
     return _UTC_TIME.sub(convert, " ".join(plain_text(fault.text).split()))

@@ -79,7 +79,7 @@ class Message(NamedTuple):
     def variables(self) -> tuple[EnvironmentVariable, ...]:
         """The standard JSON and the plain text, for a receiver that is a job."""
         values = self.body(WebhookFormat.STANDARD).decode(), self.text
-        return tuple(map(EnvironmentVariable, NOTIFICATION_VARIABLES, values))
+        return tuple(map(EnvironmentVariable, NOTIFICATION_VARIABLES, values, strict=True))
 
 
 def render(notification: Notification, links: NotificationLinks, outputs: Mapping[RunId, bytes]) -> Message:

@@ -17,5 +17,5 @@ def retry_after_seconds(header: bytes, now: float) -> int:
     try:
         date = parsedate_to_datetime(header.decode("ascii"))
         return max(0, math.ceil(date.replace(tzinfo=date.tzinfo or UTC).timestamp() - now))
-    except (ValueError, OverflowError, IndexError):
+    except ValueError, OverflowError, IndexError:
         return 0

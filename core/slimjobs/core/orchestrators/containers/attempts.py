@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import quote
 
 import msgspec
@@ -33,8 +33,6 @@ SIGNAL_RESPONSE_SECONDS: Final = 5.0
 
 INSPECTION_SECONDS: Final = 30.0
 _FOLLOW_AFTER_SECONDS: Final = 0.25
-
-T = TypeVar("T")
 
 
 class ContainerAttempt:
@@ -238,7 +236,7 @@ class ContainerAttempt:
         self._new_output = trio.Event()
 
 
-async def _until_done(action: str, request: Callable[[str], Awaitable[T]], container: str) -> T:
+async def _until_done[T](action: str, request: Callable[[str], Awaitable[T]], container: str) -> T:
     """Repeat a request without which the attempt cannot end, even if the engine refuses it."""
     logged = False
     while True:

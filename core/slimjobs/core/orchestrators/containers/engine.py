@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, closing
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import urlencode
 
 import msgspec
@@ -31,8 +31,6 @@ PING_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.5
 MAX_BODY_BYTES: Final = 8 << 20
 MAX_MESSAGE_CHARACTERS: Final = 1000
-
-T = TypeVar("T")
 
 
 class EngineError(Exception):
@@ -177,7 +175,7 @@ class Engine:
         except CONNECTION_ERRORS:
             raise EngineError(self._describe("the connection broke")) from None
 
-    def _decode(self, body: bytes, kind: type[T]) -> T:
+    def _decode[T](self, body: bytes, kind: type[T]) -> T:
         try:
             return msgspec.json.decode(body, type=kind)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -187,7 +185,7 @@ class Engine:
         return f"the container engine at {self._path} is unavailable: {cause}"
 
 
-async def until_answered(request: Callable[[], Awaitable[T]]) -> T:
+async def until_answered[T](request: Callable[[], Awaitable[T]]) -> T:
     """Repeat an idempotent request until the engine responds. Raises `EngineRefusal`."""
     while True:
         try:
@@ -218,5 +216,5 @@ def _minor_version(version: str) -> int:
 def _message(body: bytes) -> str:
     try:
         return str(msgspec.json.decode(body)["message"])
-    except (msgspec.DecodeError, UnicodeDecodeError, LookupError, TypeError):
+    except msgspec.DecodeError, UnicodeDecodeError, LookupError, TypeError:
         return body.decode(errors="replace")

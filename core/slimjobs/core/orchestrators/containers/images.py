@@ -195,6 +195,6 @@ def _check_progress(line: bytes) -> None:
     try:
         report = msgspec.json.decode(line)
         message = report.get("error") or report["errorDetail"]["message"]
-    except (msgspec.DecodeError, UnicodeDecodeError, AttributeError, LookupError, TypeError):
+    except msgspec.DecodeError, UnicodeDecodeError, AttributeError, LookupError, TypeError:
         return
     raise EngineRefusal(200, str(message))

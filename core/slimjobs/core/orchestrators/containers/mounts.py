@@ -38,5 +38,5 @@ async def _is_empty_folder(engine: Engine, container: str, path: str) -> bool:
             content = await read_body(response, _READ_BYTES)
         with tarfile.open(fileobj=io.BytesIO(content), mode="r:") as archive:
             return [member.isdir() for member in archive] == [True]
-    except (EngineError, tarfile.TarError):  # the latter also for an archive that goes on
+    except EngineError, tarfile.TarError:  # the latter also for an archive that goes on
         return False

@@ -33,7 +33,7 @@ async def read_result(engine: Engine, container: str, secrets: list[bytes]) -> p
             content = await read_body(response, 2 * _READ_BYTES)
         with tarfile.open(fileobj=io.BytesIO(content), mode="r:") as archive:
             member = archive.next()
-    except (EngineRefusal, tarfile.TarError):
+    except EngineRefusal, tarfile.TarError:
         return None
     if member is None or not member.isfile():
         return None

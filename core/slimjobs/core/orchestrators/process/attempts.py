@@ -158,7 +158,7 @@ class Guard:
             try:
                 await self._control.sendmsg([b"F"], rights)
                 return process
-            except (BrokenPipeError, ConnectionResetError, trio.ClosedResourceError):
+            except BrokenPipeError, ConnectionResetError, trio.ClosedResourceError:
                 # The guard was killed, or another attempt noticed that and closed the socket. Wait until the guard has
                 # exited, then retry with a new one.
                 await trio.to_thread.run_sync(self._wait, process)

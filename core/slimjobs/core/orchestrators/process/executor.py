@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.process import states
@@ -36,10 +36,7 @@ class LiveAttempt(Protocol):
         """Wait until there may be more output than at the call, or the attempt has ended."""
 
 
-_Attempt = TypeVar("_Attempt", bound=LiveAttempt)
-
-
-class Executor(Protocol[_Attempt]):
+class Executor[Attempt: LiveAttempt](Protocol):
     """Runs attempts. For each, the driver calls `prepare`, writes the attempt, calls `execute`, writes the exit, and
     calls `clean_up`.
 
@@ -53,13 +50,13 @@ class Executor(Protocol[_Attempt]):
     def program(self, job: ports.Job) -> states.Program | ports.Rejected | ports.Unavailable:
         """The `Program` to store in the job's object, or the reason why no object is created."""
 
-    def new_attempt(self, number: int) -> _Attempt:
+    def new_attempt(self, number: int) -> Attempt:
         """Create an attempt that has not been prepared or started."""
 
-    async def prepare(self, attempt: _Attempt, run: states.RunObject, report: Report) -> states.Preparation:
+    async def prepare(self, attempt: Attempt, run: states.RunObject, report: Report) -> states.Preparation:
         """Do the work that precedes the start, such as pulling an image. It must be safe to cancel and to repeat."""
 
-    async def execute(self, attempt: _Attempt, run: states.RunObject, limit: int, linger: Linger) -> states.Exit:
+    async def execute(self, attempt: Attempt, run: states.RunObject, limit: int, linger: Linger) -> states.Exit:
         """Run the attempt until nothing of it runs, and keep `limit` bytes of its output; or return `DETACHED`."""
 
     async def clean_up(self, run: states.RunObject) -> None:

@@ -7,18 +7,16 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import AsyncIterator, Callable
-from typing import Final, Generic, TypeVar
+from typing import Final
 from weakref import WeakSet
 
 import trio
-
-Item = TypeVar("Item")
 
 BUFFER_SIZE: Final = 1000
 """How many changes may wait for a watcher before a list replaces them."""
 
 
-class Watch(AsyncIterator[Item], Generic[Item]):
+class Watch[Item](AsyncIterator[Item]):
     """One watch: `list_marker`, a complete list, then the changes since. It restarts when its buffer overflows.
 
     It needs no closing: it ends with its last reference.
@@ -55,7 +53,7 @@ class Watch(AsyncIterator[Item], Generic[Item]):
         return self._changes.popleft()
 
 
-class Watchers(Generic[Item]):
+class Watchers[Item]:
     """All current watchers. Before every list, each gets `list_marker`."""
 
     def __init__(self, list_marker: Item, list_all: Callable[[], Item]) -> None:

@@ -6,7 +6,7 @@ import socket
 import weakref
 from collections.abc import Callable
 from contextlib import ExitStack
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 import trio
@@ -35,14 +35,12 @@ CONNECT_SECONDS: Final = 5.0
 """For connecting and the handshake together."""
 MAX_QUEUED_BYTES: Final = 64 * 1024
 
-W = TypeVar("W")
-
 
 class ConnectionLost(Exception):
     """The connection cannot be used any more. The message says why."""
 
 
-class RunnerConnection(Generic[W]):
+class RunnerConnection[W]:
     """Sends messages and receives those of the other side. One task may send while another receives."""
 
     def __init__(self, stream: trio.SocketStream, decode: Callable[[bytes], W], peer: str, frame_bytes: int) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import click
 from click.core import ParameterSource
@@ -35,8 +35,6 @@ RUN_ID: Final = re.compile("[a-z2-7]{16}")
 PRIORITY: Final = click.IntRange(-9, 9)
 
 _ARCHIVE: Final = "slimjobs.archive"
-
-_F = TypeVar("_F", bound=Callable[..., Any])
 
 
 class FileName(click.Path):
@@ -148,10 +146,10 @@ def load_settings(flags: Mapping[str, str | None], *, is_node: bool = True) -> S
     return result.settings
 
 
-def combine_options(*decorators: Callable[[Any], Any]) -> Callable[[_F], _F]:
+def combine_options[F: Callable[..., Any]](*decorators: Callable[[Any], Any]) -> Callable[[F], F]:
     """One decorator that adds all these options and arguments. The help lists them in this order."""
 
-    def decorate(command: _F) -> _F:
+    def decorate(command: F) -> F:
         for decorator in reversed(decorators):
             command = decorator(command)
         return command
@@ -162,12 +160,12 @@ def combine_options(*decorators: Callable[[Any], Any]) -> Callable[[_F], _F]:
 json_option: Final = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
-def client_options(command: _F) -> _F:
+def client_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options that all clients have."""
     return url_option(json_option(command))
 
 
-def url_option(command: _F) -> _F:
+def url_option[F: Callable[..., Any]](command: F) -> F:
     """Add only the option for the service's URL."""
     has_certificate = any(
         key.casefold() == "slimfaas__httptlscertificate" and value for key, value in os.environ.items()
@@ -184,7 +182,7 @@ def url_option(command: _F) -> _F:
     )(command)
 
 
-def directory_options(command: _F) -> _F:
+def directory_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options of commands that read a data directory. The command gets the directory as a `Path`."""
     command = json_option(command)
     return click.option(
@@ -227,7 +225,7 @@ public_key_option: Final = partial(
 )
 
 
-def archive_option(command: _F) -> _F:
+def archive_option[F: Callable[..., Any]](command: F) -> F:
     """Add `--archive` to a command that has `--directory`. Its `directory` is then a `LogLocation`."""
 
     def remember(context: click.Context, parameter: click.Parameter, given: object) -> None:
@@ -250,12 +248,12 @@ def _archive(context: click.Context, directory: str | None) -> ArchiveLocation |
     return ArchiveLocation(given["archive"], given["index"], given["public_key"])
 
 
-def history_options(command: _F) -> _F:
+def history_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options of commands that read the history. `directory` is None, or a `LogLocation` that was given."""
     return url_or_directory_options(archive_option(command))
 
 
-def url_or_directory_options(command: _F) -> _F:
+def url_or_directory_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options of commands that read from a service or a directory. `directory` is None unless it was given."""
     command = click.option(
         "--directory",

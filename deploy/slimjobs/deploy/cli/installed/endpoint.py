@@ -34,7 +34,7 @@ def read_endpoint(node: InstalledUnit) -> InstalledEndpoint | None:
     """
     try:
         variables, uid = node.variables(), pwd.getpwnam(node.user).pw_uid
-    except (OSError, KeyError):
+    except OSError, KeyError:
         return None
     given = {name.casefold(): value.strip() for name, value in variables.items() if value.strip()}
     host = given.get("slimfaas__httphost", "*").strip("[]")

@@ -175,7 +175,7 @@ def _widened(widths: Sequence[int], row: Sequence[str]) -> list[int]:
 
 
 def _row(cells: Sequence[str], widths: Sequence[int]) -> str:
-    return f" {_GAP.join(map(_pad, cells, widths))}".rstrip()
+    return f" {_GAP.join(map(_pad, cells, widths, strict=True))}".rstrip()
 
 
 def _width(text: str) -> int:

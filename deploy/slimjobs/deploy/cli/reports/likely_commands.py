@@ -102,7 +102,7 @@ def _suggestion_if_id_is_name(source: OpenSource, parameter: str, wanted: Wanted
         try:
             with _opened(source) as opened:
                 suggestion = _suggestion(opened, job, parameter, wanted)
-        except (ClientError, CommandError):  # the error at hand says more
+        except ClientError, CommandError:  # the error at hand says more
             return ""
         if suggestion:
             return f"'{job}' is the name of a job; {suggestion}"

@@ -24,7 +24,7 @@ def unknown_schedule_note(source: HistorySource, where: HistoryFilter) -> str:
     try:
         if _is_known(source, where.job, where.schedule):
             return ""
-    except (ClientError, CommandError):  # the command itself has worked, and a proxy may forbid the other routes
+    except ClientError, CommandError:  # the command itself has worked, and a proxy may forbid the other routes
         return ""
     if where.job is not None:
         name = f"'{where.schedule}' of the job '{where.job}'"

@@ -82,7 +82,7 @@ def _past_runs(source: HistorySource, job: str, statuses: tuple[str, ...] = ()) 
     """The newest runs. If a service has no history, or does not let the caller read it, these are its current ones."""
     try:
         yield from source.rows("runs", HistoryFilter(job=job, statuses=statuses), MAX_SEARCHED_RUNS)
-    except (RequestRefused, CommandError):
+    except RequestRefused, CommandError:
         if not isinstance(source, RemoteHistory):
             raise
         current = islice(_current_runs(source, job, statuses or (*_UNFINISHED, *_ENDED)), MAX_SEARCHED_RUNS)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import takewhile
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from slimjobs.deploy.cli.arguments.options import MAX_MS, MIN_TIME_MS
 from slimjobs.deploy.cli.sources.restart import Restart
@@ -29,8 +29,6 @@ LOG_ERRORS: Final = (StorageError, UnreadableRecord, UnreadableSnapshot, BrokenL
 
 PARTIAL_REASON: Final = "no snapshot is left from which they could be replayed"
 
-_T = TypeVar("_T")
-
 
 class LogCompacted(CommandError):
     """The running node has removed a part of the log that was still to be read."""
@@ -39,7 +37,7 @@ class LogCompacted(CommandError):
         super().__init__(ExitCode.FAILED, "the running node has removed a part of the log while it was read; try again")
 
 
-def retry_if_compacted(read: Callable[[], _T]) -> _T:
+def retry_if_compacted[T](read: Callable[[], T]) -> T:
     """Read a log, and start over if the running node has removed a part of it meanwhile.
 
     Raises `LogCompacted` if that happens repeatedly.

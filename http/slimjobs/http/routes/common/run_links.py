@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -16,10 +16,8 @@ from slimjobs.http.rendering import RunJson
 RANGE_STEP_MS: Final = HOUR_MS
 """The link of an unfinished run covers one to two such steps of the future. Within a step, the run keeps its ETag."""
 
-_Run = TypeVar("_Run", RunJson, HistoryRunDetailJson)
 
-
-def with_logs_url(api: ApiContext, shown: _Run, viewer: Rights) -> _Run:
+def with_logs_url[Run: (RunJson, HistoryRunDetailJson)](api: ApiContext, shown: Run, viewer: Rights) -> Run:
     """The run with its `LogsUrl`, if it had an attempt. External callers do not learn where the log store is."""
     template = api.settings.logs_url
     if template is None or not viewer.has_role or not shown.attempts or (run := parse_run_id(shown.id)) is None:

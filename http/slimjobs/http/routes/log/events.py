@@ -129,7 +129,7 @@ class EventStreamer:
         self._cursor, self._remaining, self._live = cursor, limit, live
         self.index = index
 
-    async def chunks(self) -> AsyncGenerator[bytes, None]:
+    async def chunks(self) -> AsyncGenerator[bytes]:
         """All events, in chunks. If `MAX_STREAMS` was reached since the handler checked, only a refusal."""
         streams, has_role = self._api.streams, self._context.rights.has_role
         if streams[has_role] >= MAX_STREAMS:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -26,8 +26,6 @@ from slimjobs.projections.work.missing import Item, ItemCause, Summary
 
 _ID: Final = "((?:[0-9a-f]{20})?)"
 _CURSOR: Final = re.compile(f"([a-z0-9._-]*)~{_ID}~([0-9]{{1,19}})~{_ID}~([0-9]{{1,15}})")
-
-_T = TypeVar("_T")
 
 
 def cursor_text(cursor: Cursor) -> str:
@@ -80,10 +78,10 @@ class ListReader(NamedTuple):
         where = self.selection.where
         return await self._state(lambda state: read_totals(state, self.context.rights, where, StepBudget()))
 
-    async def history(self, query: Callable[[HistoryQueries], _T]) -> _T:
+    async def history[T](self, query: Callable[[HistoryQueries], T]) -> T:
         return await self.api.service.history.read(query, viewer=self.context.rights, read_index=self.read_index)
 
-    async def _state(self, read: Callable[[State], Steps[_T | Refusal]]) -> _T:
+    async def _state[T](self, read: Callable[[State], Steps[T | Refusal]]) -> T:
         found = await self.api.service.read_in_steps(read, self.read_index)
         if isinstance(found, Refusal):
             raise BadRequest(found)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -42,9 +42,6 @@ MAX_TEXT_CHARACTERS: Final = 1000
 MAX_IDS: Final = 200
 HOUR_MS: Final = 3_600_000
 MAX_STEP_MS: Final = 366 * 24 * HOUR_MS
-
-_T = TypeVar("_T")
-_Run = TypeVar("_Run", bound=rendering.HistoryRunJson)
 
 
 def _text(name: str, example: str, description: str) -> parameters.Parameter[str | None]:
@@ -486,19 +483,19 @@ def _forbid_filter(name: str, right: Right, context: RequestContext) -> HttpResp
     return refusal_response(Forbidden(f"This caller may not filter by {name}. {reason}"), context.path)
 
 
-def _with_position(api: ApiContext, shown: _Run) -> _Run:
+def _with_position[Run: rendering.HistoryRunJson](api: ApiContext, shown: Run) -> Run:
     """Add the position from the node's state. That can be newer than the history, so a `Queued` run may get -1."""
     if shown.status is views.HistoryStatus.QUEUED and (run := parse_run_id(shown.id)):
         return msgspec.structs.replace(shown, position_in_queue=api.service.queue_position(run))
     return shown
 
 
-async def find_run(
+async def find_run[T](
     api: ApiContext,
     context: RequestContext,
     arguments: parameters.RouteArguments,
-    query: Callable[[HistoryQueries, RunId], views.HistoryResult[_T | None]],
-) -> views.HistoryResult[_T] | HttpResponse:
+    query: Callable[[HistoryQueries, RunId], views.HistoryResult[T | None]],
+) -> views.HistoryResult[T] | HttpResponse:
     """The run in the path, or the 404."""
     if (run := parse_run_id(arguments[parameters.RUN])) is None:
         return invalid_id(arguments[parameters.RUN], context)

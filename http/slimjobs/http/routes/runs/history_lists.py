@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncGenerator, Callable, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -53,8 +53,6 @@ LIMIT: Final = integer(
 )
 LIST_PARAMETERS: Final[tuple[Parameter[object], ...]] = (LIMIT, CONTINUE, FORMAT, STALE)
 
-_Item = TypeVar("_Item")
-
 
 def start_headers(start: HistoryStart) -> tuple[Header, ...]:
     """The headers that say where the history begins, and what it lacks."""
@@ -78,17 +76,17 @@ class _EncodedPage(NamedTuple):
     rows: int
 
 
-class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
+class HistoryList[Item](msgspec.Struct, frozen=True):
     """A filtered list at the path `/name`. Its filter excludes everything that ended before `from_ms`.
 
     `query` runs in a thread. `add_state` runs in the event loop, and adds what only the node's state knows.
     """
 
     name: str
-    query: Callable[[HistoryQueries, int, int | None], HistoryResult[list[_Item]]]
-    to_csv: Callable[[Sequence[_Item], bool], bytes]
+    query: Callable[[HistoryQueries, int, int | None], HistoryResult[list[Item]]]
+    to_csv: Callable[[Sequence[Item], bool], bytes]
     from_ms: int
-    add_state: Callable[[_Item], _Item] = lambda item: item
+    add_state: Callable[[Item], Item] = lambda item: item
 
     async def respond(
         self, api: ApiContext, context: RequestContext, arguments: RouteArguments
@@ -125,10 +123,10 @@ class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
 
     async def _page(
         self, api: ApiContext, context: RequestContext, limit: int, before: int | None, stale: bool
-    ) -> HistoryResult[list[_Item]]:
+    ) -> HistoryResult[list[Item]]:
         return await api.read_history_alone(context, lambda history: self.query(history, limit, before), stale=stale)
 
-    def _encode(self, page: HistoryResult[list[_Item]], *, as_csv: bool, is_first: bool) -> HistoryResult[_EncodedPage]:
+    def _encode(self, page: HistoryResult[list[Item]], *, as_csv: bool, is_first: bool) -> HistoryResult[_EncodedPage]:
         items = list(map(self.add_state, page.value))
         content = self.to_csv(items, is_first) if as_csv else msgspec.json.Encoder().encode_lines(items)
         return HistoryResult(_EncodedPage(content, len(items)), page.start, page.index, page.next)
@@ -141,7 +139,7 @@ class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
         remaining: int,
         *,
         as_csv: bool,
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """This page and all further ones, with at most `remaining` rows together."""
         first_start = page.start
         api.exports[context.rights.has_role] += 1  # counted here: a generator that never starts has no `finally`

@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 import trio
@@ -80,8 +80,6 @@ FROM: Final = parameters.instant("from", "Start of the time axis, inclusive. By 
 TO: Final = parameters.instant(
     "to", f"End of the time axis, exclusive, at most {MAX_AXIS_DAYS} days after its start. By default in six hours."
 )
-
-_T = TypeVar("_T")
 
 
 @schema_name("OverviewRun")
@@ -265,9 +263,9 @@ def _axis(arguments: parameters.RouteArguments, now_ms: int) -> Axis:
     return axis
 
 
-async def _from_history(
-    api: ApiContext, viewer: Rights, index: int, query: Callable[[HistoryQueries], _T]
-) -> _T | None:
+async def _from_history[T](
+    api: ApiContext, viewer: Rights, index: int, query: Callable[[HistoryQueries], T]
+) -> T | None:
     """The result as of at least this index; None if the query fails. It waits little for a store that is rebuilt."""
     is_ready = api.service.history.health.condition in (HistoryCondition.COMPLETE, HistoryCondition.GAPS)
     with trio.move_on_after(math.inf if is_ready else HISTORY_SECONDS), suppress(HistoryError):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -53,7 +53,6 @@ _KEEP_SUCCEEDED: Final = "KeepSucceededOutputBytes"
 _RETRY_SOON: Final = ((b"retry-after", b"1"),)
 _OF_THE_OPERATOR: Final = Forbidden("External callers may read only the output of runs that were triggered externally.")
 
-_Response = TypeVar("_Response", HttpResponse, StreamingResponse)
 
 group: Final = RouteGroup("runs", right=Right.SEE)
 history_group: Final = RouteGroup("history", right=Right.SEE)
@@ -226,13 +225,13 @@ async def _stored_output(
     return await output_response(api, arguments, "", objects[-1].uid, arguments[ATTEMPT] or objects[-1].last_attempt)
 
 
-async def _beyond_history(
+async def _beyond_history[Response: (HttpResponse, StreamingResponse)](
     api: ApiContext,
     context: RequestContext,
     arguments: parameters.RouteArguments,
     not_found: HttpResponse,
-    respond: Callable[[RunId, Sequence[StoredObject]], Awaitable[_Response]],
-) -> HttpResponse | _Response:
+    respond: Callable[[RunId, Sequence[StoredObject]], Awaitable[Response]],
+) -> HttpResponse | Response:
     """Respond for a run that the history no longer has, but whose output the runner still stores.
 
     Only administrators get it, since a role cannot be checked without the run.

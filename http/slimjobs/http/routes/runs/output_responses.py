@@ -147,7 +147,7 @@ async def _chunks(
     rest: AsyncIterator[OutputItem],
     encode: Callable[[OutputPart | None], bytes],
     idle_seconds: float,
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yield the encoded parts of an output, beginning with `item`, and close the source at the end.
 
     An empty part is encoded after each silence of `idle_seconds`, and None as the end of the output.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import urlencode
 
 import msgspec
@@ -41,7 +41,6 @@ MAX_ROWS: Final = 1000
 HISTORY_SECONDS: Final = 1.0
 """How long these routes wait for an addition from the history. They respond without it if it is slow or unavailable."""
 
-_T = TypeVar("_T")
 _DECIMAL: Final = re.compile(r"[0-9]{1,20}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,3})?")  # as JSON writes numbers
 _KNOWN_STATE: Final = re.compile(rf"({'|'.join(RunStatus)})/([0-9]{{1,9}})")
 
@@ -284,7 +283,7 @@ async def run_refusal(api: ApiContext, reply: Reply, context: RequestContext) ->
     return api.refusal(reply, context)
 
 
-async def from_history(api: ApiContext, context: RequestContext, query: Callable[[HistoryQueries], _T]) -> _T | None:
+async def from_history[T](api: ApiContext, context: RequestContext, query: Callable[[HistoryQueries], T]) -> T | None:
     """The result of a stale history query; None if it fails or times out."""
     with trio.move_on_after(HISTORY_SECONDS), suppress(HistoryError):
         return await api.read_history(context, query, stale=True, wait=False)

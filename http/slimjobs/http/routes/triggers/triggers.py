@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 import trio
@@ -59,7 +59,6 @@ QUEUE_TIMEOUT_SECONDS: Final = 30.0
 
 _LONG_GROUP_BYTES: Final = PARSE_SLICE_BYTES // 8  # an item may be as short as `{},`
 
-_T = TypeVar("_T")
 
 _UNSAFE_IN_PATH: Final = re.compile("[\0\ufffd]")  # invalid UTF-8 was decoded as U+FFFD
 _ACTION_ON_RUN: Final = re.compile("(?P<id>[a-z2-7]{16})/(?P<action>cancel|retry|start)/?")
@@ -329,9 +328,9 @@ async def trigger_batch(api: ApiContext, context: RequestContext, arguments: Rou
     return await one_at_a_time(api, context, lambda: _trigger_batch(api, context, arguments))
 
 
-async def one_at_a_time(
-    api: ApiContext, context: RequestContext, handle: Callable[[], Awaitable[_T]]
-) -> _T | HttpResponse:
+async def one_at_a_time[T](
+    api: ApiContext, context: RequestContext, handle: Callable[[], Awaitable[T]]
+) -> T | HttpResponse:
     """Handle a large batch or group after the earlier ones."""
     # Without a leader each batch waits for its full timeout, so batches must not also queue behind each other.
     if _can_decide(api):

@@ -35,8 +35,8 @@ class Run:
     private: bool
     owner: str
     schedule: bytes | None
-    retry_of: "Run | None"
-    group: "Run | None"
+    retry_of: Run | None
+    group: Run | None
     index: int
     outcome: str = ""
     end_index: int = 0

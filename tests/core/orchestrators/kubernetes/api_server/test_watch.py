@@ -44,11 +44,11 @@ def page(*names: str, version: int = 1, more: str = "") -> dict[str, object]:
     }
 
 
-def watching(api: Api) -> aclosing[AsyncGenerator[Event, None]]:
+def watching(api: Api) -> aclosing[AsyncGenerator[Event]]:
     return aclosing(watch.list_and_watch(api, KIND))
 
 
-async def next_events(changes: AsyncGenerator[Event, None], number: int) -> list[str]:
+async def next_events(changes: AsyncGenerator[Event], number: int) -> list[str]:
     """The next changes, as short texts."""
     found: list[str] = []
     with trio.fail_after(20):

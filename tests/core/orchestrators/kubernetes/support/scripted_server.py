@@ -85,7 +85,7 @@ class ScriptedServer:
                 self.requests.append(exchange)
                 self._notify()
                 await self.script(self.requests[-1])
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             pass
         finally:
             self.open -= 1

@@ -15,7 +15,7 @@ import zlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from hashlib import sha256
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import msgspec
 
@@ -31,8 +31,6 @@ HEADS_PER_FOLDER: Final = 1000
 
 _HEAD_TITLE: Final = f"slimjobs archive index {INDEX_FORMAT}\n"
 _GZIP: Final = zlib.MAX_WBITS | 16
-
-_T = TypeVar("_T")
 
 
 def open_index_store(archive: str, given: str | None) -> ArchiveStore | None:
@@ -72,7 +70,7 @@ class ObjectStore(Protocol):
         """Returns the hash."""
 
 
-def decode_object(content: bytes | str, kind: type[_T]) -> _T:
+def decode_object[T](content: bytes | str, kind: type[T]) -> T:
     """Decode JSON of the index. Raises `ArchiveAltered`."""
     try:
         return msgspec.json.decode(content, type=kind)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -41,8 +41,6 @@ MAX_SEARCHED_FOR_KEY: Final = 10_000
 
 MAX_CHANGES: Final = 50
 """How many changes of the definition are searched for the time at which a field changed."""
-
-_T = TypeVar("_T")
 
 
 class ComparisonQuery:
@@ -170,7 +168,7 @@ class ComparisonQuery:
 
     # Reading within the reservation ---------------------------------------------------------------------------------
 
-    def _each(self, kind: type[_T], table: str, seqs: Sequence[int]) -> Iterator[_T]:
+    def _each[T](self, kind: type[T], table: str, seqs: Sequence[int]) -> Iterator[T]:
         """These rows, one at a time. The next row reuses the memory that was reserved for the previous one."""
         used = self._used
         for seq in seqs:
@@ -178,7 +176,7 @@ class ComparisonQuery:
                 yield row
             self._used = used
 
-    def _read(self, kind: type[_T], table: str, key: int) -> _T | None:
+    def _read[T](self, kind: type[T], table: str, key: int) -> T | None:
         self._reserve(self._tables.number(f"SELECT length(body) FROM {table} WHERE rowid = ?", (key,)))
         body = self._tables.value(f"SELECT CAST(body AS BLOB) FROM {table} WHERE rowid = ?", (key,))
         if not isinstance(body, bytes):

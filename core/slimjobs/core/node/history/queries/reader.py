@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial, wraps
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final
 
 import msgspec
 
@@ -55,13 +55,10 @@ STATUSES_TOO_LARGE: Final = (
 _CHECK_STEPS: Final = 200_000
 """SQLite runs this many instructions, a few ms, between two checks for cancellation."""
 
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 
-
-def _query(method: Callable[Concatenate[HistoryReader, _P], _T]) -> Callable[Concatenate[HistoryReader, _P], _T]:
+def _query[**P, T](method: Callable[Concatenate[HistoryReader, P], T]) -> Callable[Concatenate[HistoryReader, P], T]:
     @wraps(method)
-    def in_transaction(reader: HistoryReader, /, *args: _P.args, **keywords: _P.kwargs) -> _T:
+    def in_transaction(reader: HistoryReader, /, *args: P.args, **keywords: P.kwargs) -> T:
         return reader.transact(partial(method, reader, *args, **keywords))
 
     return in_transaction
@@ -94,7 +91,7 @@ class HistoryReader:
         self._definitions: dict[int, Definition | None] = {}
         connection.set_progress_handler(is_cancelled, _CHECK_STEPS)
 
-    def transact(self, query: Callable[[], _T]) -> _T:
+    def transact[T](self, query: Callable[[], T]) -> T:
         """Run a query in a read transaction, with `progress` as of then. Raises `HistoryError`."""
         connection = self.tables.connection
         try:
@@ -118,7 +115,7 @@ class HistoryReader:
             self._definitions.clear()
             connection.rollback()
 
-    def _result(self, value: _T, cursor: int | None = None) -> views.HistoryResult[_T]:
+    def _result[T](self, value: T, cursor: int | None = None) -> views.HistoryResult[T]:
         return views.HistoryResult(value, self.progress.start, self.progress.index, cursor, self.progress.at)
 
     def _search(

@@ -13,7 +13,7 @@ import sqlite3
 from collections.abc import Collection, Iterable, Sequence
 from functools import cache, reduce
 from operator import iadd
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 import msgspec
 
@@ -29,8 +29,6 @@ from slimjobs.projections.history.mapping import NewRows
 from slimjobs.projections.history.rows import CurrentValue, HistoryProgress, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import DAILY_STEP_MS, Sums
 from slimjobs.projections.runs.parameters import withheld_names
-
-_T = TypeVar("_T")
 
 Value = int | str | bytes | bytearray | None
 
@@ -102,7 +100,7 @@ class Tables:
 
     # Reading --------------------------------------------------------------------------------------------------------
 
-    def bodies(self, kind: type[_T], select: str, parameters: Sequence[Value] = ()) -> list[_T]:
+    def bodies[T](self, kind: type[T], select: str, parameters: Sequence[Value] = ()) -> list[T]:
         """The decoded `body` of each row of a SELECT, in no particular order."""
         short = f"CASE WHEN length(body) <= {_SHORT_ROW_BYTES} THEN hex(body) END"
         count, longest, digits = self.connection.execute(
@@ -112,9 +110,9 @@ class Tables:
             rows = self.connection.execute(f"SELECT CAST(body AS BLOB) FROM ({select})", parameters).fetchall()
             return [msgspec.msgpack.decode(body, type=kind) for (body,) in rows]
         array = b"\xdd" + count.to_bytes(4) + bytes.fromhex(digits or "")
-        return cast("list[_T]", _decoder(_list_of(kind)).decode(array))
+        return cast("list[T]", _decoder(_list_of(kind)).decode(array))
 
-    def tuples(self, kind: type[_T], columns: str, select: str, parameters: Sequence[Value] = ()) -> list[_T]:
+    def tuples[T](self, kind: type[T], columns: str, select: str, parameters: Sequence[Value] = ()) -> list[T]:
         """These columns of each row of a SELECT, in no particular order. They cannot be blobs."""
         text = self.value(f"SELECT json_group_array(json_array({columns})) FROM ({select})", parameters)
         return msgspec.json.decode(str(text), type=_list_of(kind))
@@ -129,7 +127,7 @@ class Tables:
         value = self.value(select, parameters)
         return value if isinstance(value, int) else default
 
-    def at(self, kind: type[_T], table: str, seqs: Iterable[int]) -> list[_T]:
+    def at[T](self, kind: type[T], table: str, seqs: Iterable[int]) -> list[T]:
         """The rows of a table with these values of `seq`."""
         return self.bodies(kind, f"SELECT body FROM {table} WHERE seq IN {EACH}", (json_array(seqs),))
 
@@ -322,7 +320,7 @@ def within(sizes: Iterable[tuple[int, int]], max_bytes: int) -> list[int]:
     return seqs
 
 
-def _list_of(kind: type[_T]) -> type[list[_T]]:
+def _list_of[T](kind: type[T]) -> type[list[T]]:
     return list[kind]  # type: ignore[valid-type]  # a runtime type
 
 

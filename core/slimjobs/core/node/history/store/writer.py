@@ -60,7 +60,7 @@ class HistoryWriter:
         self.edits = 0  # transactions that stored no record: trimming, a snapshot, or rows from a peer
         self._log = log
         self._near: BatchPosition | None = None
-        self._seeding: Generator[int, None, None] | None = None
+        self._seeding: Generator[int] | None = None
         self.tables = Tables(open_for_writing(path))
         try:
             if not is_known(version := self.tables.number("PRAGMA user_version")):
@@ -200,7 +200,7 @@ class HistoryWriter:
                 progress.at = record.at
                 yield entry.index, record
 
-    def _seed(self, earliest: int) -> Generator[int, None, None]:
+    def _seed(self, earliest: int) -> Generator[int]:
         """Continue at the first index from `earliest` on for which there is a snapshot. Yields the work done."""
         files, first = self._log.files, self.log_first_index()
         if first == earliest == 1:

@@ -88,7 +88,7 @@ def api_error(response: ApiResponse) -> ApiError:
     """The error for a failed response, even if its body is not a `Status`."""
     try:
         status = msgspec.json.decode(response.body, type=_Status)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         status = _Status()
     return ApiError(response.status, status.reason, status.message, response.retry_after)
 

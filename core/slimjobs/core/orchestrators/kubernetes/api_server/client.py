@@ -9,7 +9,7 @@ Tokens expire, certificate authorities are replaced and servers move. So credent
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
@@ -32,8 +32,6 @@ TOKEN_SECONDS: Final = 10.0
 """How long a token is used before it is read again. If it expires before that, the API server refuses it."""
 
 _UNAUTHORIZED: Final = 401
-
-T = TypeVar("T")
 
 
 class NoResponse(Exception):
@@ -166,7 +164,7 @@ class ApiClient:
             credentials.token = await self._in_thread(credentials.read_token)
         return credentials
 
-    async def _in_thread(self, read: Callable[[], T]) -> T:
+    async def _in_thread[T](self, read: Callable[[], T]) -> T:
         try:
             return await trio.to_thread.run_sync(read, limiter=self._thread, abandon_on_cancel=True)
         except kubernetes_access.AccessUnusable as error:

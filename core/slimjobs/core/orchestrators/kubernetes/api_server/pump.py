@@ -9,17 +9,14 @@ from __future__ import annotations
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
-from typing import Generic, TypeVar
 
 import trio
 
-T = TypeVar("T")
-
-Send = Callable[[T], Awaitable[None]]
+type Send[T] = Callable[[T], Awaitable[None]]
 """Sends one item. Returns when it was received, or at once while the buffer has space."""
 
 
-class Pump(AsyncIterator[T], Generic[T]):
+class Pump[T](AsyncIterator[T]):
     """Runs a source and returns its items one by one. The source must not refer to the pump, or it would never end.
 
     Up to `buffer_size` items are buffered. The source does not yield to other tasks while the buffer has space, nor
@@ -53,7 +50,7 @@ class Pump(AsyncIterator[T], Generic[T]):
         self._finalizer()
 
 
-async def _run(
+async def _run[T](
     source: Callable[[Send[T]], Awaitable[None]], send: trio.MemorySendChannel[T], scope: trio.CancelScope
 ) -> None:
     async def put(item: T) -> None:
@@ -70,7 +67,7 @@ async def _run(
 
 
 # The last reference may be dropped in any thread, even after the trio loop has ended.
-def _end(token: trio.lowlevel.TrioToken, scope: trio.CancelScope, receive: trio.MemoryReceiveChannel[T]) -> None:
+def _end[T](token: trio.lowlevel.TrioToken, scope: trio.CancelScope, receive: trio.MemoryReceiveChannel[T]) -> None:
     def end() -> None:
         scope.cancel()
         receive.close()

@@ -67,7 +67,7 @@ class TlsStream:
                 chunks.append(chunk)
         except ssl.SSLWantReadError:
             return b"".join(chunks) or None
-        except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
+        except ssl.SSLEOFError, ssl.SSLZeroReturnError:
             pass
         except ssl.SSLError as failure:
             self._failure = failure

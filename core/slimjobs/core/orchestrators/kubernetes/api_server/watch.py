@@ -12,7 +12,7 @@ import io
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
-from typing import Final, Generic, TypeVar
+from typing import Final
 from urllib.parse import urlencode
 
 import msgspec
@@ -50,11 +50,8 @@ INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.1, 10.0
 _OK, _GONE = 200, 410
 _CHANGES: Final = frozenset({"ADDED", "MODIFIED", "DELETED"})
 
-T = TypeVar("T")
-S = TypeVar("S")
 
-
-class ResourceKind(msgspec.Struct, Generic[T], frozen=True):
+class ResourceKind[T](msgspec.Struct, frozen=True):
     """A kind of object: the path of its list, the type to decode, and selectors by labels and fields.
 
     `page` is the largest number of objects in a page, which is in memory as a whole.
@@ -73,19 +70,19 @@ class Relisting(msgspec.Struct, frozen=True):
     detail: str
 
 
-class FullList(msgspec.Struct, Generic[T], frozen=True):
+class FullList[T](msgspec.Struct, frozen=True):
     """All objects."""
 
     items: tuple[T, ...]
 
 
-class Put(msgspec.Struct, Generic[T], frozen=True):
+class Put[T](msgspec.Struct, frozen=True):
     """An object was created or changed."""
 
     item: T
 
 
-class Removal(msgspec.Struct, Generic[T], frozen=True):
+class Removal[T](msgspec.Struct, frozen=True):
     """An object was deleted. `item` is its last state."""
 
     item: T
@@ -124,20 +121,20 @@ _EVENTS: Final = msgspec.json.Decoder(_Event)
 _VERSIONS: Final = msgspec.json.Decoder(_Versioned)
 
 
-def list_and_watch(
+def list_and_watch[T](
     api: kubernetes_api.Api, kind: ResourceKind[T]
-) -> AsyncGenerator[Relisting | FullList[T] | Put[T] | Removal[T], None]:
+) -> AsyncGenerator[Relisting | FullList[T] | Put[T] | Removal[T]]:
     """All objects of a kind and their changes, until it is closed or the task that iterates is cancelled."""
     return list_and_watch_reduced(api, kind, lambda item: item)
 
 
-async def list_and_watch_reduced(
+async def list_and_watch_reduced[T, S](
     api: kubernetes_api.Api,
     kind: ResourceKind[T],
     reduce: Callable[[T], S | None],
     on_message: Callable[[], None] = lambda: None,
     gather_seconds: Callable[[], float] = lambda: 0.0,
-) -> AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None]:
+) -> AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S]]:
     """Like `list_and_watch`, with each object replaced by the result of `reduce`; None leaves it out.
 
     `on_message` is called whenever the API server has sent anything, even if nothing has changed: at least every
@@ -181,7 +178,7 @@ class _Backoff:
         self._next = min(max(2 * self._next, INITIAL_BACKOFF_SECONDS), MAX_BACKOFF_SECONDS)
 
 
-class _Watch(Generic[T, S]):
+class _Watch[T, S]:
     """The watch of one kind, and the last version that it has seen."""
 
     def __init__(
@@ -223,7 +220,7 @@ class _Watch(Generic[T, S]):
             if not token:
                 return tuple(items)
 
-    async def changes(self, gather_seconds: Callable[[], float]) -> AsyncGenerator[Put[S] | Removal[S], None]:
+    async def changes(self, gather_seconds: Callable[[], float]) -> AsyncGenerator[Put[S] | Removal[S]]:
         """Changes since that version. Raises `_WatchLost` when they are no longer available."""
         backoff, received_at, was_lost = _Backoff(), trio.current_time(), False
         while True:
@@ -286,7 +283,7 @@ class _Watch(Generic[T, S]):
         return Removal(item) if event.type == "DELETED" else Put(item)
 
 
-async def split_lines(chunks: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes, None]:
+async def split_lines(chunks: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes]:
     """Split the chunks of a watch into lines. After catching up, pause so that the next changes come as a batch."""
     partial = io.BytesIO()  # `getvalue` shares the buffer, so a long line is in memory only once
     async for chunk in chunks:
@@ -304,7 +301,7 @@ async def split_lines(chunks: AsyncIterator[bytes], gather_seconds: Callable[[],
             await trio.sleep(seconds)
 
 
-def _decoded(decoder: msgspec.json.Decoder[T], content: bytes | msgspec.Raw) -> T:
+def _decoded[T](decoder: msgspec.json.Decoder[T], content: bytes | msgspec.Raw) -> T:
     try:
         return decoder.decode(content)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:

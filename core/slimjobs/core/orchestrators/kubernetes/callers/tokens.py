@@ -102,7 +102,7 @@ def claims_of(token: str) -> Claims:
         return Claims()
     try:
         return _CLAIMS.decode(urlsafe_b64decode(payload + b"=" * (-len(payload) % 4)))
-    except (ValueError, RecursionError, msgspec.MsgspecError):
+    except ValueError, RecursionError, msgspec.MsgspecError:
         return Claims()
 
 

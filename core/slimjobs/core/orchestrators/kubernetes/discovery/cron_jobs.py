@@ -311,7 +311,7 @@ def _at_path(value: Any, path: str) -> object:
     try:
         for step in field_place(path).steps:
             value = value[step]
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return None
     return value
 

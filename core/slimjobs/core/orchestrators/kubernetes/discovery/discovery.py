@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 
 import trio
 
@@ -32,8 +32,6 @@ from slimjobs.core.orchestrators.kubernetes.discovery.workloads import (
 from slimjobs.core.orchestrators.kubernetes.runs.outcomes import PERMANENT_STATUSES
 
 _MISSING_STATUSES: Final = frozenset({404, 409})
-
-T = TypeVar("T")
 
 
 class KubernetesDiscovery:
@@ -75,7 +73,7 @@ class KubernetesDiscovery:
             nursery.start_soon(lambda: self._watch(deployments, "services", combined.deployments.apply, send))
             nursery.start_soon(lambda: self._watch(stateful_sets, "services", combined.stateful_sets.apply, send))
 
-    async def _watch(
+    async def _watch[T](
         self,
         kind: ResourceKind[T],
         what: Literal["services", "definitions"],

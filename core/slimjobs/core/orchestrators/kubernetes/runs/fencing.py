@@ -134,5 +134,5 @@ def _has_ended(job: JobObject) -> bool:
 def _decode_job(response: ApiResponse) -> JobObject | None:
     try:
         return msgspec.json.decode(response.body, type=JobObject) if response.status == 200 else None
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return None

@@ -8,7 +8,7 @@ stays as it is. That includes privileges: escalation is forbidden only if the te
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -24,7 +24,6 @@ from slimjobs.eventlog.events.names import object_prefix
 from slimjobs.eventlog.events.runs import run_id_text
 
 JsonObject = dict[str, object]
-T = TypeVar("T")
 
 _MANAGED_BY: Final = "slimjobs"
 
@@ -226,7 +225,7 @@ def _child(parent: JsonObject, key: str, where: str) -> JsonObject:
     return dict(_expected(parent.get(key), dict[str, object], f"{where}.{key}"))
 
 
-def _expected(value: object, kind: type[T], where: str) -> T:
+def _expected[T](value: object, kind: type[T], where: str) -> T:
     """The value, if it has this JSON type. Null becomes an empty one, as in the API."""
     try:
         return kind() if value is None else msgspec.convert(value, kind)

@@ -15,7 +15,7 @@ import random
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import trio
 
@@ -42,8 +42,6 @@ BUFFER_SIZE: Final = 64
 POD_WAIT_SECONDS: Final = 10.0
 """How long an ended Job waits for its pod to be reported. Jobs share one timer, so it can take up to twice as long."""
 
-T = TypeVar("T")
-S = TypeVar("S")
 _ReducedJob = JobSummary | ObservedJob
 _JobEvent = watch.FullList[_ReducedJob] | watch.Put[_ReducedJob] | watch.Removal[_ReducedJob]
 
@@ -122,7 +120,7 @@ class _Watches:
             objects.jobs_path(self._namespace), objects.JobObject
         )  # without a selector, since labels may have been removed
         pods = watch.ResourceKind(objects.pods_path(self._namespace), objects.PodObject, objects.CLUSTER)
-        job_changes: AsyncGenerator[watch.Relisting | _JobEvent, None] = self._changes(jobs, self._reduce_job)
+        job_changes: AsyncGenerator[watch.Relisting | _JobEvent] = self._changes(jobs, self._reduce_job)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._watch, job_changes, self._apply_jobs, send)
             nursery.start_soon(self._watch, self._changes(pods, self._reduce_pod), self._apply_pods, send)
@@ -139,16 +137,16 @@ class _Watches:
     def _reduce_pod(self, pod: objects.PodObject) -> PodSummary | None:
         return self._ownership.pod(pod) if PodSummary in self._listed else self._ownership.listed_pod(pod)
 
-    def _changes(
+    def _changes[T, S](
         self, kind: watch.ResourceKind[T], reduce: Callable[[T], S | None]
-    ) -> AsyncGenerator[watch.Relisting | watch.FullList[S] | watch.Put[S] | watch.Removal[S], None]:
+    ) -> AsyncGenerator[watch.Relisting | watch.FullList[S] | watch.Put[S] | watch.Removal[S]]:
         return watch.list_and_watch_reduced(
             self._api, kind, reduce, gather_seconds=lambda: gather_seconds(self._cache.live)
         )
 
-    async def _watch(
+    async def _watch[S](
         self,
-        source: AsyncGenerator[watch.Relisting | watch.FullList[S] | watch.Put[S] | watch.Removal[S], None],
+        source: AsyncGenerator[watch.Relisting | watch.FullList[S] | watch.Put[S] | watch.Removal[S]],
         apply: Callable[[watch.FullList[S] | watch.Put[S] | watch.Removal[S]], Observation | _WatchLost | None],
         send: Send[Observation | _WatchLost],
     ) -> None:

@@ -120,7 +120,7 @@ def _error_message(status: int, error: _Status) -> str:
 def _decode_status(body: bytes) -> _Status:
     try:
         return _DECODE_STATUS.decode(body)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return _Status()
 
 
@@ -128,6 +128,6 @@ def _decode_job(body: bytes) -> ports.ObservedJob | None:
     """The Job in a response, without its pods. None if it is unreadable, or not a run's."""
     try:
         job = summarize_job(_DECODE_JOB.decode(body))
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return None
     return None if job is None else observed(job, (), 0)

@@ -6,7 +6,7 @@ Implements the port's `output`. Nothing is stored here: when Kubernetes has remo
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 import msgspec
@@ -56,8 +56,6 @@ is the whole body, without a line end.
 """
 
 _MAX_KUBELET_ERROR_BYTES: Final = 2048
-
-T = TypeVar("T")
 
 
 class OutputRequest(NamedTuple):
@@ -278,7 +276,7 @@ def find_container(
     return refs[number]
 
 
-def _decode(response: ApiResponse, kind: type[T]) -> T:
+def _decode[T](response: ApiResponse, kind: type[T]) -> T:
     if response.status != 200:
         raise api_error(response)
     try:

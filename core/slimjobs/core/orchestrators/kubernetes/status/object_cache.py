@@ -247,7 +247,8 @@ class ObjectCache:
         if before is None or (before.terminated, before.is_set_up) != (pod.terminated, pod.is_set_up):
             live.waits = None
         if before is not None:
-            ending, others = map(interruptions.combined, (before.ending, before.others), (pod.ending, pod.others))
+            ending = interruptions.combined(before.ending, pod.ending)
+            others = interruptions.combined(before.others, pod.others)
             has_exited_first = pod.has_exited_first
             if has_exited_first is None or (before.has_exited_first and pod.kill_at_ms is not None):
                 has_exited_first = before.has_exited_first  # a deletion does not change the order

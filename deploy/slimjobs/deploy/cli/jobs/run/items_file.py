@@ -154,7 +154,7 @@ def _is_json(line: str, kind: type) -> bool:
     """Whether the whole line is a JSON value of this type."""
     try:
         return isinstance(json.loads(line), kind)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 

@@ -119,7 +119,7 @@ def _queue(job: RemoteJob, plan: JobPlan, needed: int, listed: list[OpenTime], a
                 listed.append(time)
             if has_bar:
                 show_bar(done, needed, f"{done:,} of {counted(needed)}")
-    except (ClientError, CommandError, KeyboardInterrupt):
+    except ClientError, CommandError, KeyboardInterrupt:
         progress = f"after queuing at least {counted(queued)}" if queued else "and may have queued some runs"
         print_warning(f"stopped {progress}; repeat the command for the others")
         raise

@@ -52,7 +52,7 @@ def path_weakness(path: Path) -> str | None:
         entry = Path(os.path.normpath(current / parts.pop(0)))
         try:
             status = entry.lstat()
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             break
         # In a sticky folder such as /tmp, nobody can replace root's entries.
         if weakness := _weakness(entry, status, may_be_shared=bool(status.st_mode & stat.S_ISVTX)):

@@ -103,7 +103,7 @@ test-newest: $(VENV)/.tools
 	$(BIN)/uv pip install --quiet --refresh --python $(NEWEST_VENV) $(NEWEST_VENV)/*.whl \
 		$$(grep -oE '^(pytest[a-z-]*|aiosmtpd|anyio|apprise|hypothesis|jsonschema-rs|standardwebhooks|tqdm)==[^ ]+' requirements-dev.lock)
 	$(NEWEST_VENV)/bin/python -m pytest --numprocesses 2 --dist loadfile --override-ini pythonpath=. \
-		-m "not slow" tests/http tests/deploy/test_lean_imports.py tests/compatibility/test_older_certificates.py $(ARGS)
+		-m "not slow" tests/http tests/deploy/test_lean_imports.py $(ARGS)
 	$(NEWEST_VENV)/bin/python -m pytest --numprocesses 2 --override-ini pythonpath=. tests/deploy/test_manual.py -k "$(NEWEST_PAGES)"
 
 release-check: NEWEST_PAGES :=

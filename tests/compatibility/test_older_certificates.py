@@ -1,6 +1,6 @@
 """Certificates that Python 3.13 refuses by default are accepted, as kubectl and curl accept them.
 
-Older Kubernetes clusters have an authority without key identifiers. `make test-newest` runs this on the newest Python.
+Older Kubernetes clusters have an authority without key identifiers.
 """
 
 import socket

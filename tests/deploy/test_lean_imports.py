@@ -11,7 +11,7 @@ import pytest
 
 from tests.support import nodes
 
-# Without `click.testing`, which imports `pdb`, and from Python 3.14 on `asyncio` with it.
+# Without `click.testing`, which imports `pdb`, and `asyncio` with it.
 SERVED: Final = """
 import contextlib, os, sys
 from slimjobs.deploy.cli.main import slimjobs
@@ -121,6 +121,7 @@ def test_node_that_has_run_a_process_has_loaded_nothing_for_containers_or_hooks(
         node.stop()
     loaded = [each["event"].split()[-1] for each in node.logged("import time:")]
     assert "slimjobs.core.orchestrators.process.runner" in loaded
+    assert "urllib.request" not in loaded
     assert [name for name in loaded if "slimjobs" in name and "container" in name] == []
     of_hooks = {name for name in loaded if "slimjobs" in name and (".hook" in name or ".pointers" in name)}
     # Only the route's declaration, and the list of refused deliveries, which every member's report includes.

@@ -20,7 +20,7 @@ from tests.support.ports import free_port
 from tests.support.processes import environment
 
 WHEEL = REPOSITORY / "dist" / f"slimjobs-{VERSION}-py3-none-any.whl"
-SYSTEM_PYTHON = "/usr/bin/python3"
+SYSTEM_PYTHON = os.path.realpath(sys.executable)
 PIPX_OF_DEBIAN_12 = "pipx==1.1.0"
 NEXT_VERSION = "99.0.0"
 
@@ -35,14 +35,6 @@ command.Layout = lambda: layout.Layout(root)
 sys.argv[1:] = ["install", "--dry-run", str(root / "jobs.yaml")]
 sys.exit(main())
 """
-
-
-def has_system_python():
-    check = "import sys, ensurepip; sys.exit(sys.version_info < (3, 11))"
-    return os.path.exists(SYSTEM_PYTHON) and subprocess.run([SYSTEM_PYTHON, "-c", check], check=False).returncode == 0
-
-
-pytestmark = pytest.mark.skipif(not has_system_python(), reason="it needs the system's Python 3.11 or newer, with venv")
 
 
 def documented(pattern):

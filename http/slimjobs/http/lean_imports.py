@@ -42,6 +42,7 @@ UNUSED_BY_SERVER: Final = (
     "structlog.threadlocal",
     "structlog.twisted",
     "tomllib",
+    "trio._dtls",
     "werkzeug.formparser",
     "werkzeug.sansio.multipart",
     "werkzeug.serving",
@@ -50,9 +51,9 @@ UNUSED_BY_SERVER: Final = (
 )
 """Modules that the server's libraries import, but that a node does not need. Leaving them out saves 10 MiB.
 
-They serve templates, WebSockets, sessions, forms, plugins, files, and other servers, clients and loggers. `code` is for
-Quart's shell, `difflib` for the errors of `url_for`, and `pprint` for the text of a URL map. HTTP/2 is loaded by its
-first connection, and h11 by a node that sends requests itself. quart-trio replaces the parts of Quart that call
+They serve templates, WebSockets, DTLS, sessions, forms, plugins, files, and other servers, clients and loggers. `code`
+is for Quart's shell, `difflib` for the errors of `url_for`, and `pprint` for the text of a URL map. HTTP/2 is loaded by
+its first connection, and h11 by a node that sends requests itself. quart-trio replaces the parts of Quart that call
 `asyncio`.
 """
 

@@ -1,7 +1,7 @@
 """The image as users have it: `make image` builds the real Dockerfile, and podman runs it like the container of a pod.
 
-No registry is used. The Dockerfile's base image is made from Debian packages that are unpacked, but not configured. So
-it matches the original, whose standard library has no bytecode either. Everything is in a separate store.
+No registry is used. The Dockerfile's base image is made from Debian packages that are unpacked, but not configured, and
+conda-forge's Python. As in the original, its standard library has no bytecode. Everything is in a separate store.
 """
 
 from __future__ import annotations
@@ -17,12 +17,13 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from tests.e2e.support.local_python import install_python
 from tests.e2e.support.manifests import one, read
 
 PROJECT_ROOT: Final = Path(__file__).parents[3]
-NEEDED: Final = ("podman", "apt-get", "dpkg-deb")
+NEEDED: Final = ("podman", "apt-get", "dpkg-deb", "micromamba")
 INSTALL: Final = "apt-get install --no-install-recommends podman runc"
-BASE: Final = ("python3-venv", "python-is-python3", "coreutils", "dash")
+BASE: Final = ("coreutils", "dash", "tzdata")
 CERTIFICATES: Final = Path("/etc/ssl/certs/ca-certificates.crt")
 # podman would raise these limits, which is not allowed on every machine, even for root.
 LIMITS: Final = ("--ulimit=nofile=1024:1024", "--ulimit=nproc=1024:1024")
@@ -74,6 +75,9 @@ def _import_base(podman: Sequence[str], directory: Path) -> None:
     root = directory / "base"
     for package in _packages(directory / "apt"):
         subprocess.run(["dpkg-deb", "--extract", package, root], check=True)
+    install_python(root)
+    for cache in list(root.glob("usr/local/lib/**/__pycache__")):
+        shutil.rmtree(cache)
     trusted = root / CERTIFICATES.relative_to("/")
     trusted.parent.mkdir(parents=True, exist_ok=True)
     shutil.copy(CERTIFICATES, trusted)
@@ -82,7 +86,8 @@ def _import_base(podman: Sequence[str], directory: Path) -> None:
     }
     archive = directory / "base.tar"
     subprocess.run(["tar", "--create", "--file", archive, "--directory", root, "."], check=True)
-    subprocess.run([*podman, "import", "--quiet", archive, name], check=True)
+    path = "--change=ENV PATH=/usr/local/bin:/usr/bin:/bin"
+    subprocess.run([*podman, "import", "--quiet", path, archive, name], check=True)
 
 
 def _packages(directory: Path) -> list[Path]:

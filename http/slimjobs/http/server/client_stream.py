@@ -68,7 +68,7 @@ class ClientStream:
         self.is_secure = False
         """Whether it uses TLS."""
 
-    # In Python 3.11, a `cached_property` would slow down the access to all other attributes.
+    # A `cached_property` would slow down the access to all other attributes.
     @property
     def uid(self) -> int | None:
         """The user of this machine who has made the connection; None if that is unknown. The kernel is asked once."""

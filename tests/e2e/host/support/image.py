@@ -17,6 +17,8 @@ import tempfile
 import tomllib
 from pathlib import Path
 
+from tests.e2e.support import local_python
+
 REPOSITORY = Path(__file__).parents[4]
 LOCK = REPOSITORY / "requirements.lock"
 KERNEL = Path("/usr/bin/linux.uml")
@@ -24,14 +26,14 @@ MODULES = Path("/usr/lib/uml/modules")
 
 SUITE = "trixie"
 PACKAGES = (
-    "systemd-sysv,dbus,kmod,sudo,procps,iproute2,iptables,tzdata,python3-venv,busybox-static,"
+    "systemd-sysv,dbus,kmod,sudo,procps,iproute2,iptables,tzdata,ca-certificates,busybox-static,"
     "docker.io,docker-cli,podman,crun,cron,postfix,needrestart"
 )
 AGENT_UNIT = """
 [Service]
 ExecStartPre=mount --mkdir --types hostfs none /shared
 ExecStart=python3 -I /shared/programs/agent.py
-Environment=HOME=%h LANG=C.UTF-8 PATH=/opt/slimjobs/bin:/usr/sbin:/usr/bin
+Environment=HOME=%h LANG=C.UTF-8 PATH=/opt/slimjobs/bin:/usr/local/bin:/usr/sbin:/usr/bin
 OOMScoreAdjust=-1000
 OOMPolicy=continue
 StandardError=kmsg+console
@@ -61,6 +63,7 @@ for unit in getty.target {dev-mqueue,run-lock,tmp,sys-kernel-config,sys-fs-fuse-
     systemd-{binfmt,logind,modules-load,random-seed,remount-fs,sysusers,user-sessions}.service \
     systemd-{journal-catalog-update,tmpfiles-setup-dev,tmpfiles-setup-dev-early,update-done}.service
 do ln -sf /dev/null /etc/systemd/system/$unit; done
+python3 -m compileall -q -x /test/ /usr/local/lib/python3.*/
 python3 -m venv /opt/slimjobs
 /opt/slimjobs/bin/pip install "$@"
 mkdir -p /srv/busybox/bin /srv/busybox/tmp
@@ -73,7 +76,9 @@ def built() -> Path:
     """The disk, built if it is not in the cache."""
     if os.geteuid() or not (KERNEL.exists() and shutil.which("mmdebstrap") and shutil.which("mke2fs")):
         raise RuntimeError("the guest needs root, and: apt-get install user-mode-linux mmdebstrap e2fsprogs")
-    inputs = repr((SUITE, PACKAGES, FILES, SETUP)).encode() + LOCK.read_bytes() + KERNEL.read_bytes()
+    inputs = (
+        repr((SUITE, local_python.VERSION, PACKAGES, FILES, SETUP)).encode() + LOCK.read_bytes() + KERNEL.read_bytes()
+    )
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "slimjobs-test-host"
     disk = cache / f"{hashlib.sha256(inputs).hexdigest()[:16]}.raw"
     if not disk.exists():
@@ -82,6 +87,7 @@ def built() -> Path:
         with tempfile.TemporaryDirectory(dir=cache) as folder:
             root, unfinished = Path(folder, "root"), Path(folder, "disk")
             _install_debian(root)
+            local_python.install_python(root)
             _configure(root)
             _run("mke2fs", "-qF", "-t", "ext4", "-E", "lazy_itable_init=0", "-d", root, unfinished, "6G")
             unfinished.rename(disk)
@@ -101,7 +107,7 @@ def _configure(root: Path) -> None:
         (root / name).unlink(missing_ok=True)
         (root / name).parent.mkdir(exist_ok=True)
         (root / name).write_text(text)
-    inside = ["env", "-i", "PATH=/usr/sbin:/usr/bin", "chroot", root]
+    inside = ["env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "chroot", root]
     version = _run(*inside, "python3", "--version").split()[1]
     wheels = ["--no-deps", "--only-binary=:all:", f"--python-version={version}", f"--dest={root}/wheels"]
     _run(sys.executable, "-m", "pip", "download", "--disable-pip-version-check", *wheels, "--requirement", LOCK)

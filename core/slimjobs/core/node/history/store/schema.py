@@ -13,6 +13,7 @@ from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Final
+from urllib.parse import quote
 
 import msgspec
 
@@ -178,7 +179,7 @@ def open_for_reading(path: Path, *, immutable: bool = False) -> sqlite3.Connecti
 
 
 def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
-    uri = f"{path.absolute().as_uri()}?{option}"
+    uri = f"file://{quote(bytes(path.absolute()))}?{option}"  # `as_uri` would load urllib.request, which takes 1 MiB
     connection = sqlite3.connect(
         uri, timeout=1.0, uri=True, isolation_level=None, check_same_thread=False, cached_statements=statements
     )

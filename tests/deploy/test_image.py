@@ -40,7 +40,7 @@ def context() -> set[str]:
 def test_stages_share_a_pinned_slim_base() -> None:
     build, final = stages()
     [base] = arguments_of(final, "FROM")
-    assert re.fullmatch(r"python:3\.1[1-3]-slim", base), "neither a host nor `latest`"
+    assert re.fullmatch(r"python:3\.15-slim", base), "neither a host nor `latest`"
     assert arguments_of(build, "FROM") == [f"{base} AS build"]
     assert not re.search(r"https?://|index-url|extra-index", DOCKERFILE.read_text())
 

@@ -14,23 +14,18 @@ from tests.e2e.support.limited_pods import limited_node, limited_pods
 from tests.support.processes import until
 
 RECORDED_MIB = {
-    "Python 3.11 of debian 12 on x86_64": {"processes": 42.6, "kubernetes": 41.1},
+    "Python 3.15 of conda-forge on x86_64": {"processes": 47.1, "kubernetes": 44.0},
 }
 """The anonymous memory of a leader's pod, by build of Python. With processes, it includes the guard.
 
-A figure holds only for its build: the same version needs 0.4 MiB more when pyenv has compiled it. `.ci/run` uses
-Debian's.
+A figure holds only for its build, since builds of one version differ by some tenths of a MiB.
 """
 
 MAX_GROWTH_MIB = 1
 
 
 def build_of_python():
-    if sys.base_prefix == "/usr":
-        system = platform.freedesktop_os_release()
-        origin = f"{system['ID']} {system.get('VERSION_ID', 'unversioned')}"
-    else:
-        origin = sys.base_prefix
+    origin = "conda-forge" if "conda-forge" in sys.version else sys.base_prefix
     return f"Python {sys.version_info.major}.{sys.version_info.minor} of {origin} on {platform.machine()}"
 
 

@@ -127,13 +127,17 @@ def test_second_install_and_upgrade_spare_a_running_job(host, alice):
     assert host.sh(kept) == before
     assert "differs" in alice.refusal("sudo slimjobs install jobs.json")
 
-    upgrade, release = manual_blocks("Upgrade")
+    upgrade, replace_environment, release = manual_blocks("Upgrade")
     alice.sh("cp /shared/slimjobs-*.whl .")
     assert "runner is outdated" in alice.sh(upgrade.replace("--upgrade", "--force-reinstall --no-deps"))
     assert host.unit_property("MainPID", RUNNER) == runner
     assert_finishes_undisturbed(host, alice, run)
     alice.sh(release)
     assert "outdated" not in alice.sh("sudo slimjobs install")
+
+    alice.sh("\n".join([replace_environment, *upgrade.splitlines()[-2:]]))
+    assert alice.sh("slimjobs run --logs where 2> /dev/null") == "slimjobs\n/var/lib/slimjobs"
+    assert run in alice.sh("slimjobs history")
 
 
 def test_user_is_changed_by_the_printed_steps(host, alice):

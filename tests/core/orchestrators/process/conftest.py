@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.core.orchestrators.process.support import service_world, world
+from tests.core.orchestrators.process.support import output_disk, service_world, world
 from tests.core.orchestrators.shared.support import shared_world
 
 
@@ -14,3 +14,10 @@ def open_world(request):
 @pytest.fixture(params=["local", pytest.param("shared", marks=pytest.mark.slow)])
 def serving(request):
     return service_world.serving if request.param == "local" else shared_world.shared_serving
+
+
+@pytest.fixture(autouse=True)
+def close_outputs():
+    yield
+    while output_disk.OPEN_OUTPUTS:
+        output_disk.OPEN_OUTPUTS.pop().close()

@@ -104,7 +104,7 @@ async def test_forged_record_fails_after_earlier_data(ends: Ends) -> None:
     await ends.server.send_all(b"true")
     await ends.wire.send_all(b"\x17\x03\x03\x00\x40" + b"forged, " * 8)
     assert await ends.receive() == b"true"
-    with pytest.raises(ssl.SSLError, match="BAD_RECORD_MAC"):
+    with pytest.raises(ssl.SSLError, match=r"BAD_RECORD_MAC|RECORD_LAYER_FAILURE"):  # by the version of OpenSSL
         await ends.receive()
 
 

@@ -23,12 +23,17 @@ def noise(size):
     return random.Random(size).randbytes(size)
 
 
+OPEN_OUTPUTS = []
+"""Those of each `Disk`. A fixture closes them after the test."""
+
+
 class Disk:
     """A runner's outputs, on a volume of which others take `foreign` bytes."""
 
     def __init__(self, path, max_stored=1024 * MIB, total=10_000 * MIB, uids=(), now=1000):
         self.path, self.total, self.foreign, self.now = path, total, 0, now
         self.outputs = Outputs(path, 4 * MIB, max_stored, self.volume, lambda: self.now)
+        OPEN_OUTPUTS.append(self.outputs)
         self.outputs.prepare(uids)
         self._numbers = itertools.count()
 

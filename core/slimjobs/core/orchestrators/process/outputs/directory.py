@@ -220,7 +220,10 @@ class Outputs:
                     if str(error) != logged:
                         _log.error("cannot store output", error=(logged := str(error)))
         finally:
-            self._store.close()
+            self.close()
+
+    def close(self) -> None:
+        self._store.close()
 
     def upkeep(self, objects: Iterable[RunObject]) -> Iterator[bool]:
         """Repeat failed deletions, store waiting outputs, and trim the store.

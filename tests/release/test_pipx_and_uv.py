@@ -16,11 +16,11 @@ from uv import find_uv_bin
 
 from slimjobs.core.version import VERSION
 from tests.support.documents import REPOSITORY, read
+from tests.support.local_python import install_python
 from tests.support.ports import free_port
 from tests.support.processes import environment
 
 WHEEL = REPOSITORY / "dist" / f"slimjobs-{VERSION}-py3-none-any.whl"
-SYSTEM_PYTHON = os.path.realpath(sys.executable)
 PIPX_OF_DEBIAN_12 = "pipx==1.1.0"
 NEXT_VERSION = "99.0.0"
 
@@ -47,18 +47,18 @@ def documented(pattern):
 class Computer:
     """A root folder with uv on its PATH. A new pipx prefers that uv to pip."""
 
-    def __init__(self, root):
+    def __init__(self, root, system_programs):
         self.root = root
         self._tools = root / "tools"
         self._variables = environment({name: None for name in os.environ if name.startswith(("XDG_", "PIPX_"))})
         self._variables |= {
             "HOME": str(root / "user"),
-            "PATH": f"{self._tools}/bin:/usr/bin:/bin",
+            "PATH": f"{self._tools}/bin:{system_programs}:/usr/bin:/bin",
             "PYTHONPATH": "",
             "UV_PYTHON_DOWNLOADS": "never",
         }
         (root / "user").mkdir(mode=0o700)
-        self.run(SYSTEM_PYTHON, "-m", "venv", "--without-pip", self._tools)
+        self.run(system_programs / "python3", "-m", "venv", "--without-pip", self._tools)
         (self._tools / "bin/uv").symlink_to(find_uv_bin())
 
     def run(self, *command, cwd=None):
@@ -83,14 +83,23 @@ class Computer:
         return self.run(python, "-I", "-c", CHECK_INSTALLATION, self.root)
 
 
+@pytest.fixture(scope="module")
+def system_programs():
+    """The folder of a Python that only its owner can change. That of the test run may not be one."""
+    with tempfile.TemporaryDirectory() as folder:
+        os.chmod(folder, 0o755)
+        install_python(Path(folder))
+        yield Path(folder, "usr/local/bin").resolve()
+
+
 @pytest.fixture
-def computer():
+def computer(system_programs):
     """Not below `tmp_path`, which the services' users cannot enter."""
     umask = os.umask(0o022)
     try:
         with tempfile.TemporaryDirectory() as folder:
             os.chmod(folder, 0o755)
-            yield Computer(Path(folder).resolve())
+            yield Computer(Path(folder).resolve(), system_programs)
     finally:
         os.umask(umask)
 

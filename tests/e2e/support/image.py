@@ -17,8 +17,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from tests.e2e.support.local_python import install_python
 from tests.e2e.support.manifests import one, read
+from tests.support.local_python import install_python
 
 PROJECT_ROOT: Final = Path(__file__).parents[3]
 NEEDED: Final = ("podman", "apt-get", "dpkg-deb", "micromamba")

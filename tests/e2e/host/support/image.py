@@ -17,7 +17,7 @@ import tempfile
 import tomllib
 from pathlib import Path
 
-from tests.e2e.support import local_python
+from tests.support import local_python
 
 REPOSITORY = Path(__file__).parents[4]
 LOCK = REPOSITORY / "requirements.lock"

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-VERSION = (Path(__file__).parents[3] / ".python-version").read_text().strip()
+VERSION = (Path(__file__).parents[2] / ".python-version").read_text().strip()
 
 
 def install_python(root):
@@ -18,5 +18,7 @@ def install_python(root):
             program.unlink()
     (staged / "ssl/cacert.pem").unlink()
     (staged / "ssl/cacert.pem").symlink_to("/etc/ssl/certs/ca-certificates.crt")
+    subprocess.run(["chmod", "--recursive", "go=u,go-w", staged], check=True)  # as `slimjobs install` requires
     shutil.rmtree(prefix, ignore_errors=True)
+    prefix.parent.mkdir(exist_ok=True)
     staged.rename(prefix)

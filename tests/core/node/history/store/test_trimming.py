@@ -256,10 +256,7 @@ def test_store_is_trimmed_before_the_log(tmp_path, monkeypatch):
                     snapshot.write(frame)
                 assert snapshot.finish() is None
                 storage.publish(state.index)
-                assert storage.log_start.dropped < writer.progress.start.index
-            store_period, log_period = (
-                state.index - writer.progress.start.index,
-                state.index - storage.log_start.dropped,
-            )
-            assert 0.6 * log_period < store_period <= log_period < len(entries) / 2
+                # The log can begin only at a snapshot.
+                assert 0 < writer.progress.start.index - storage.log_start.dropped <= snapshot_every
+            assert state.index - storage.log_start.dropped < len(entries) / 2
             assert sum(map(files.size_of, segment_names(files))) + store_bytes(tmp_path / STORE_NAME) < 1.25 * MIB

@@ -104,7 +104,8 @@ def test_node_starts_on_a_full_disk(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS, build=ON_A_FULL_DISK, SlimFaas__HttpPort=free_port()) as running:
-        running.until(lambda: running.try_request("GET", "/health").status == 200, "the node responds")
+        # A request that is older than the first write could time out before the disk counts as stalled.
+        running.until(lambda: b"no writes" in running.try_request("GET", "/ready").content, "the node notices it")
         with pytest.raises(RequestRefused, match="the disk accepts no writes"):
             running.client.request("POST", "/job/long", {})
 

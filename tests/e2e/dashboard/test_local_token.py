@@ -77,7 +77,7 @@ def test_any_read_after_a_restart_signs_out_instead_of_giving_an_all_clear(page,
 def test_stale_token_does_not_lock_out_the_nodes_own_user(page, tmp_path):
     (tmp_path / "tokens").write_text("alice:a-token-of-alice-0123456789abcdefghij\n")
     with node(tmp_path / "data", JOBS, SlimFaas__AccessTokenFile=str(tmp_path / "tokens")) as own:
-        visit(page, own.ready().url)
+        page.goto(f"{own.ready().url}/whoami")  # an open dashboard could find the token before the visit does
         page.evaluate("localStorage.setItem('slimjobs.token /', 'of-an-earlier-start')")
         visit(page, own.url)
         expect(page.locator(".toast")).to_have_text(re.compile("no longer accepts your token"))

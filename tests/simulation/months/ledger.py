@@ -190,7 +190,8 @@ class Ledger:
         if self.job.members:
             failed = [run for run in self.outcomes if not run.succeeded]
             wanted = [run for run in failed if (run.job, *run.piece) not in self.job.cancelled]
-            sure = [run for run in wanted if self.now - run.end > SLACK]
+            may_go_on = {run.piece for run in self.between_attempts}
+            sure = [run for run in wanted if self.now - run.end > SLACK and run.piece not in may_go_on]
             return sure, [run for run in wanted if run not in sure]
         tries = 1 + self.keys.get("Requeue", {}).get("Times", 0)
         failed_tries, latest, sure, unsure = Counter(), {}, [], []

@@ -11,7 +11,7 @@ V1, V2 = "memory.limit_in_bytes", "memory.max"
 @pytest.mark.parametrize(
     ("file", "environment", "mebibytes"),
     [
-        (V2, {}, 71),
+        (V2, {}, 70),
         (V2, {"SlimFaas__Runner": "unix:runner.sock"}, 76),
         (V2, {"SlimFaas__Orchestrator": "Kubernetes"}, 76),
         (V2, {"SlimFaas__MaxMemoryBytes": "74Mi"}, 74),
@@ -28,7 +28,7 @@ def test_budget_leaves_room_for_the_guard_where_sockets_count(tmp_path, monkeypa
 @pytest.mark.parametrize(
     ("file", "environment", "mebibytes"),
     [
-        (V1, {}, 5),
+        (V1, {}, 6),
         (V1, {"SlimFaas__Runner": "unix:runner.sock"}, 0),
         (V1, {"SlimFaas__MaxMemoryBytes": "70Mi"}, 0),
         (V2, {}, 0),

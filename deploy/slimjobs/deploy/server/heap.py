@@ -17,7 +17,7 @@ from slimjobs.core.node.memory.budget import MemoryBudget, cgroup_limit
 
 TRIM_SECONDS: Final = 2.0
 
-GUARD_BYTES: Final = 5 << 20
+GUARD_BYTES: Final = 6 << 20
 """The memory of the runner's guard process that the kernel cannot reclaim."""
 
 _M_TRIM_THRESHOLD: Final = -1

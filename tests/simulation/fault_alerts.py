@@ -65,7 +65,8 @@ class FaultAlerts:
         self._simulation, self._world = simulation, simulation.world
         self._random = rng = Random(f"{simulation.scenario.seed} fault alerts")
         names = rng.choice([WEBHOOKS[:1], WEBHOOKS]) if rng.random() < SHARE else ()
-        was_clock_ahead = simulation.clock_operator.was_ahead
+        self._was_clock_ahead = was_clock_ahead = simulation.clock_operator.was_ahead
+        self._written_at = 0.0
         self._prompt_returns = PromptReturns(self._world.consistency.schedule_checker)
         self.receivers = {name: FaultReceiver(was_clock_ahead, self._prompt_returns.allows) for name in names}
         self._received: set[bytes] = set()
@@ -142,6 +143,10 @@ class FaultAlerts:
             match event:
                 case FaultMessageQueued():
                     self._pending += len(event.webhooks)
+                    # A receiver cannot see that the clock has gone back if it has missed the message before.
+                    if event.written_at / 1000 < self._written_at and self._was_clock_ahead(self._written_at):
+                        self._resets.append(consistency.last_index)
+                    self._written_at = event.written_at / 1000
                 case NotificationDelivered() | NotificationGivenUp() if event.outcome is NotifyOutcome.FAULTS:
                     self._pending -= 1
                     if event.notification not in self._received:

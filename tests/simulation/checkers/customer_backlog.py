@@ -274,7 +274,10 @@ class Backlog:
 
     def _is_wanted(self, instant):
         time = self._customer.times.get(instant)
-        return time is None or self._customer.still_wants(time)
+        if time is None or self._customer.still_wants(time):
+            return True
+        later = (each for each in self._customer.times.values() if each.instant > instant and each.day < time.day)
+        return any(map(self._customer.still_wants, later))  # after a move to the west
 
     def dismiss(self):
         """An unfinished run that fails later is missing again."""

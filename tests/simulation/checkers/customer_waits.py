@@ -129,11 +129,18 @@ class WaitChecker:
 
 
 def runs_in_the_way(customer, *, is_certain):
-    """The runs for which `Forbid` waits. It may not count those from before it was chosen; `is_certain` omits them."""
+    """The runs for which `Forbid` waits.
+
+    It may not count those from before it was chosen, nor a caller's retry of a time that is not missing. `is_certain`
+    omits them.
+    """
     if customer.subscription.report.policy != "Forbid":
         return []
     earlier = [run for run in customer.unfinished.values() if run.is_by_schedule or run.holds_back]
-    return [run for run in earlier if not is_certain or _was_always_forbid(customer, run)]
+    if not is_certain:
+        return earlier
+    counted = (run for run in earlier if run.is_by_schedule or run.need != "Doubtful")
+    return [run for run in counted if _was_always_forbid(customer, run)]
 
 
 def _has_input_of(customer, event):

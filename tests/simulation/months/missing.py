@@ -88,7 +88,8 @@ class MissingWork:
                     stopped = (run for run in runs if run.time == time and ledger.was_replaced(run))
                     yield from ((run.piece, "Stopped", run.end, False, time) for run in stopped)
                     continue
-                yield Piece(schedule.name, time), "Skipped", self.facts.after_outages(time, 0), is_missed, time
+                seen_at = min(self.facts.after_outages(time, 0), self.job.removed_at)  # between adjoining outages
+                yield Piece(schedule.name, time), "Skipped", seen_at, is_missed, time
 
     def _dropped_follow_ups(self):
         for run in self.parent.successes if self.parent else ():

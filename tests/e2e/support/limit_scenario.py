@@ -100,10 +100,10 @@ def run_customers_that_catch_up(plane, directory, limit_mib, customers, days):
 
 @contextmanager
 def _pods_with_mail(plane, directory, jobs, limit_mib):
-    """A cluster that reports faults by mail, and a function that says whether thousands have been reported."""
+    """A cluster that reports faults by mail, and a function that says whether a thousand missing runs were reported."""
 
     def has_mail():
-        return any(re.search(r"\d{4} more faults", mail.parsed["Subject"]) for mail in mailbox.mails)
+        return any(re.search(r"\d{4} runs are missing", mail.parsed.get_content()) for mail in mailbox.mails)
 
     grant_access(plane)
     with Authority.temporary() as authority, mail_server(implicit_tls=(tls := authority.files("localhost"))) as mailbox:

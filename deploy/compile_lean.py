@@ -1,4 +1,4 @@
-"""Compiles the image's bytecode without the docstrings and annotations that nobody reads. A node would keep them all.
+"""Compiles the image's bytecode without docstrings, annotations and names that nobody reads. A node would keep them.
 
     python compile_lean.py PATH ...
 
@@ -32,16 +32,33 @@ def lean_code(source: bytes, file: Path) -> CodeType:
     """Compile a module. The annotations in the body of a class always stay, since they declare its fields."""
     tree = ast.parse(source, file)
     package = _package_of(file)
-    if not package.startswith(UNCHANGED_PACKAGES):
-        keeps_annotations = any(each in source for each in ANNOTATION_READERS)
-        for node in _statements(tree):
-            # The OpenAPI document describes our structs and enums by their docstrings.
-            may_be_schema = isinstance(node, ast.ClassDef) and bool(node.bases) and package.startswith("slimjobs.")
-            if not may_be_schema:
-                _empty_docstring(node)
-            if not keeps_annotations:
-                _drop_annotations(node)
+    if package.startswith(UNCHANGED_PACKAGES):
+        return _compile(tree, file)
+    keeps_annotations = any(each in source for each in ANNOTATION_READERS)
+    for node in _statements(tree):
+        # The OpenAPI document describes our structs and enums by their docstrings.
+        may_be_schema = isinstance(node, ast.ClassDef) and bool(node.bases) and package.startswith("slimjobs.")
+        if not may_be_schema:
+            _empty_docstring(node)
+        if not keeps_annotations:
+            _drop_annotations(node)
+    return _with_plain_names(_compile(tree, file))
+
+
+def _compile(tree: ast.Module, file: Path) -> CodeType:
     return compile(tree, file, "exec", dont_inherit=True, optimize=0)
+
+
+def _with_plain_names(code: CodeType) -> CodeType:
+    """Shorten each function's `__qualname__` to its `__name__`, which is all that a traceback shows.
+
+    Python would intern a further string for every method, and its table of interned strings would double in size.
+    """
+    # The compiler shares equal tuples between functions, but `replace` copies them. So replace only what changes.
+    if any(isinstance(each, CodeType) for each in code.co_consts):
+        constants = tuple(_with_plain_names(each) if isinstance(each, CodeType) else each for each in code.co_consts)
+        code = code.replace(co_consts=constants)
+    return code if code.co_qualname == code.co_name else code.replace(co_qualname=code.co_name)
 
 
 def _package_of(file: Path) -> str:

@@ -35,6 +35,12 @@ def kind(value): return "other"
 def _(value: int): return "number"
 """
 
+NESTED = """\
+class Shape:
+    class Square:
+        def area(self, side): return (lambda: side * side)()
+"""
+
 
 def run_compiled(tmp_path, package, code, source=MODULE):
     """Compile a module in an environment that is named like the image's, and run this code with it as `m`."""
@@ -73,6 +79,12 @@ def test_assertion_fails_with_its_line(tmp_path):
     traceback = run_compiled(tmp_path, "library", "m.check(3)").stderr
     assert 'module.py", line 14, in check\n    assert value < limit, "too large"' in traceback
     assert traceback.endswith("AssertionError: too large\n")
+
+
+@pytest.mark.parametrize(("package", "method"), [("library", "area"), ("slimjobs.client", "Shape.Square.area")])
+def test_method_loses_its_qualified_name_and_a_class_keeps_it(tmp_path, package, method):
+    code = "print(m.Shape.Square.__qualname__, m.Shape.Square.area.__qualname__, m.Shape.Square().area(3))"
+    assert run_compiled(tmp_path, package, code, NESTED).stdout.split() == ["Shape.Square", method, "9"]
 
 
 def test_module_that_reads_its_annotations_keeps_them(tmp_path):

@@ -22,6 +22,7 @@ with contextlib.suppress(CommandError):
 import slimjobs.deploy.server.serve
 unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto", "difflib")
 unused += ("asyncio", "h11", "http.cookiejar", "flask.cli", "prometheus_client.metrics", "werkzeug.formparser")
+unused += ("bz2", "lzma", "compression.zstd", "flask.blueprints", "quart.blueprints", "trio._path", "trio._file_io")
 unused += ("importlib.metadata", "slimjobs.core.orchestrators.process", "slimjobs.core.orchestrators.shared")
 queries = ("after_failure", "make_ups", "make_up_skips", "open_faults", "owed_times", "schedule_inputs")
 unused += tuple(f"slimjobs.core.node.history.queries.{name}" for name in queries)

@@ -14,7 +14,7 @@ from tests.e2e.support.limited_pods import limited_node, limited_pods
 from tests.support.processes import until
 
 RECORDED_MIB = {
-    "Python 3.15 of conda-forge on x86_64": {"processes": 47.1, "kubernetes": 44.9},
+    "Python 3.15 of conda-forge on x86_64": {"processes": 45.3, "kubernetes": 43.1},
 }
 """The anonymous memory of a leader's pod, by build of Python. With processes, it includes the guard.
 

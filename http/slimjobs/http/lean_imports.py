@@ -26,13 +26,18 @@ UNUSED_BY_SERVER: Final = (
     "aiofiles.base",
     "aiofiles.threadpool.binary",
     "asyncio",
+    "bz2",
     "code",
+    "compression.zstd",
     "difflib",
+    "flask.blueprints",
     "flask.cli",
     "logging.config",
+    "lzma",
     "mimetypes",
     "multiprocessing.synchronize",
     "pprint",
+    "quart.blueprints",
     "quart.formparser",
     "quart.testing",
     "quart_trio.testing",
@@ -43,6 +48,8 @@ UNUSED_BY_SERVER: Final = (
     "structlog.twisted",
     "tomllib",
     "trio._dtls",
+    "trio._file_io",
+    "trio._path",
     "werkzeug.formparser",
     "werkzeug.sansio.multipart",
     "werkzeug.serving",
@@ -51,10 +58,10 @@ UNUSED_BY_SERVER: Final = (
 )
 """Modules that the server's libraries import, but that a node does not need. Leaving them out saves 10 MiB.
 
-They serve templates, WebSockets, DTLS, sessions, forms, plugins, files, and other servers, clients and loggers. `code`
-is for Quart's shell, `difflib` for the errors of `url_for`, and `pprint` for the text of a URL map. HTTP/2 is loaded by
-its first connection, and h11 by a node that sends requests itself. quart-trio replaces the parts of Quart that call
-`asyncio`.
+They serve templates, blueprints, WebSockets, DTLS, sessions, forms, plugins, files, and other servers, clients and
+loggers. `code` is for Quart's shell, `difflib` for the errors of `url_for`, `pprint` for the text of a URL map, and the
+compressors for `shutil.make_archive`. HTTP/2 is loaded by its first connection, and h11 by a node that sends requests
+itself. quart-trio replaces the parts of Quart that call `asyncio`.
 """
 
 UNUSED_BY_METRICS: Final = ("gzip", "prometheus_client.metrics", "urllib.error", "urllib.request")

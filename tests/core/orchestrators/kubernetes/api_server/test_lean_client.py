@@ -38,6 +38,14 @@ def test_client_loads_no_models() -> None:
     assert grown < MOST_KIB
 
 
+def test_client_loads_the_table_of_its_models_only_on_demand() -> None:
+    assert "kubernetes.client" not in loaded(f"{LEAN}.configuration()")[1]
+    program = (
+        f"{LEAN}; import kubernetes.client as c; assert c.Configuration is lean_client().configuration; c.ApiException"
+    )
+    assert "kubernetes.client.exceptions" in loaded(program)[1]
+
+
 def test_client_loads_no_urllib3() -> None:
     _, modules = loaded(f"{LEAN}.configuration(); lean_client().failures")
     assert {name for name in modules if name.startswith("urllib3")} == set()

@@ -7,10 +7,10 @@ from pathlib import Path
 VERSION = (Path(__file__).parents[2] / ".python-version").read_text().strip()
 
 
-def install_python(root):
+def install_python(root, version=VERSION):
     """conda-forge's build, which trusts the certificates of the root's system."""
     prefix, staged = root / "usr/local", root / "python"
-    source = ["--override-channels", "--channel=conda-forge", f"python={VERSION}", "pip"]
+    source = ["--override-channels", "--channel=conda-forge", f"python={version}", "pip"]
     place = [f"--prefix={staged}", "--relocate-prefix=/usr/local", "--always-copy"]
     subprocess.run(["micromamba", "create", "--quiet", "--yes", *place, *source], check=True)
     for program in (staged / "bin").iterdir():

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import ast
 import os
+import re
 import shutil
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator, Sequence
 from configparser import RawConfigParser
 from contextlib import contextmanager
@@ -63,27 +65,24 @@ def built_image(directory: Path) -> Iterator[Image]:
     assert os.geteuid() == 0, "podman builds and runs the image as root here"
     podman = ["podman", f"--root={directory}/store", f"--runroot={directory}/run"]
     try:
-        _import_base(podman, directory)
         yield build(podman, directory, PROJECT_ROOT)
     finally:
         subprocess.run([*podman, "rmi", "--all", "--force"], capture_output=True, check=False)
         shutil.rmtree(directory)
 
 
-def _import_base(podman: Sequence[str], directory: Path) -> None:
+def _import_base(podman: Sequence[str], directory: Path, dockerfile: Path) -> None:
     """Create the Dockerfile's base image, under its name, from this machine's Debian packages."""
+    [(name, version)] = set(re.findall(r"^FROM (python:([\d.]+)\S*)", dockerfile.read_text(), re.M))
     root = directory / "base"
     for package in _packages(directory / "apt"):
         subprocess.run(["dpkg-deb", "--extract", package, root], check=True)
-    install_python(root)
+    install_python(root, version)
     for cache in list(root.glob("usr/local/lib/**/__pycache__")):
         shutil.rmtree(cache)
     trusted = root / CERTIFICATES.relative_to("/")
     trusted.parent.mkdir(parents=True, exist_ok=True)
     shutil.copy(CERTIFICATES, trusted)
-    [name] = {
-        line.split()[1] for line in (PROJECT_ROOT / "deploy/Dockerfile").read_text().splitlines() if line[:5] == "FROM "
-    }
     archive = directory / "base.tar"
     subprocess.run(["tar", "--create", "--file", archive, "--directory", root, "."], check=True)
     path = "--change=ENV PATH=/usr/local/bin:/usr/bin:/bin"
@@ -103,7 +102,9 @@ def _packages(directory: Path) -> list[Path]:
 
 
 def build(podman: Sequence[str], directory: Path, tree: Path) -> Image:
-    """Run `make image` in a source tree, with this machine's pip configuration. The store must have the base image."""
+    """Run `make image` in a source tree, with this machine's pip configuration, on the base that the tree names."""
+    with tempfile.TemporaryDirectory(dir=directory) as scratch:
+        _import_base(podman, Path(scratch), tree / "deploy/Dockerfile")
     configuration = directory / "pip.conf"
     named = _write_pip_configuration(configuration)
     options = ["--isolation=chroot", "--network=host", "--pull=never", "--layers=false"]

@@ -84,12 +84,17 @@ def test_archive_survives_leader_kills_and_retention(tmp_path):
         nodes.until(is_at_rest, "all is archived, and the log has stopped growing", 90)
         for archiver in archivers:
             assert archiver.is_running
+        # A slow archiver may report its position only now. Retention then logs more events, which it archives too.
+        stack.close()
+        nodes.settle()
+        log.refresh(nodes)
 
     # The directory of one of several nodes shows only its snapshots to be committed.
     source = DirectorySource(nodes["node-0"].directory)
     source.refresh()
-    assert source.committed == max(read_log(nodes["node-0"].directory).stat().snapshots)
-    assert source.unconfirmed == len(log.entries) - source.committed > 0
+    stored = read_log(nodes["node-0"].directory).stat()
+    assert source.committed == max(stored.snapshots)
+    assert source.unconfirmed == stored.last_index - source.committed > 0
     offline = slimjobs("archive", str(tmp_path / "offline"), *command[2:4], "--directory", source.location)
     assert (
         f"{source.unconfirmed} later {plural(source.unconfirmed, 'entry is', 'entries are')} left out" in offline.stderr

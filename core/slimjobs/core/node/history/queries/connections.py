@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
+import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -17,6 +18,8 @@ class ReadConnections:
     def __init__(self, path: Path) -> None:
         self._path = path
         self._idle: list[sqlite3.Connection] = []
+        # The thread of a cancelled query can return its connection after the last `close`.
+        weakref.finalize(self, _close_all, self._idle)
 
     @contextmanager
     def borrow(self) -> Iterator[sqlite3.Connection]:
@@ -43,6 +46,10 @@ class ReadConnections:
 
     def close(self) -> None:
         """Close those that are not borrowed. Later queries open new ones."""
-        with suppress(IndexError):
-            while True:
-                self._idle.pop().close()
+        _close_all(self._idle)
+
+
+def _close_all(connections: list[sqlite3.Connection]) -> None:
+    with suppress(IndexError):
+        while True:
+            connections.pop().close()

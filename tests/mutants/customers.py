@@ -125,7 +125,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/work/job_make_up.py",
         "        if not outdated:",
         "        if True:",
-        REPAIRS,
+        ("deploy/cli/jobs/test_make_up_after_move.py::test_time_that_replaces_a_planned_one_meanwhile_is_made_up",),
     ),
     Mutant(
         "second-person-gets-a-second-run",

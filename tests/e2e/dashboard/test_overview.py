@@ -258,7 +258,13 @@ def test_only_what_has_changed_is_built(page, served):
         expect(next_run).not_to_have_text(before)
     assert built("tr", "td", "rect", "time", "code") == [0, 0, 0, 0, 0]
 
-    post(served, f"/queues/{NAMES[1]}/pause")
+    # A read that overlaps the pause can have `PausedJobs` without the row's `Pause`. The row then changes twice.
+    def pause_before_read(route):
+        post(served, f"/queues/{NAMES[1]}/pause")
+        route.continue_()
+
+    page.route("**/jobs/overview?*", pause_before_read, times=1)
+    page.clock.fast_forward(60_000)
     expect(row).to_contain_text("Paused")
     assert built("td") == [row.locator("td").count()]
     post(served, f"/queues/{NAMES[1]}/resume")

@@ -76,7 +76,7 @@ class Callers(RuleBasedStateMachine):
         self.simulation = simulation = Simulation(configuration(0), seed=seed, tokens=TOKENS)
         self.clients = {name: Client(simulation.url, token=token) for name, token in simulation.tokens.items()}
         self.judge, self.version, self.numbers, self.indexed = Judge(simulation), 0, count(), []
-        self.attention = AttentionJudge(simulation)
+        self.attention, self.removed_at = AttentionJudge(simulation), {}
         self.set_exit_codes([0, 1])
         self.trigger_group("shop", 4)
         self.trigger_index("shop", "a")
@@ -143,6 +143,7 @@ class Callers(RuleBasedStateMachine):
         if is_paused:
             self.clients["admin"].pause_queue(self.export)
             self.judge.paused.add(self.export)
+        self.removed_at[self.export] = self.simulation.now
         self.version += 1
         self.simulation.reload(configuration(self.version))
         self.simulation.job(self.export, takes=30, exit_codes=[1, 0])
@@ -162,6 +163,11 @@ class Callers(RuleBasedStateMachine):
             assert all("a retry of it or of one of its items has not ended" in why for why in refused.values())
             self.advance(600)
             assert not admin.retry_missing(job="batch").refused
+        # A removal gives up the job's items. But its runs go on, and one that fails later can only be dismissed.
+        for job in sorted(self.removed_at.keys() & {fault.job for fault in self.attention.faults()}):
+            failed = (run for run in self.runs("admin", job) if run.reason == "BackoffLimitExceeded")
+            assert any(run.finished_at > self.removed_at[job] for run in failed), f"{job} has kept an earlier item"
+            admin.dismiss(job)
         self.advance(450)
         assert self.attention.faults() == []
 

@@ -2,6 +2,7 @@
 
 import csv
 import io
+import re
 import urllib.request
 
 import pytest
@@ -20,7 +21,9 @@ pytestmark = pytest.mark.real_start
 def is_rebuilt(node):
     response = node.request("GET", "/runs?limit=1", seconds=SECONDS)
     if response.status != 200:
-        assert (response.status, "being rebuilt" in response.body["detail"]) == (503, True)
+        assert response.status == 503, response
+        # After the rebuild, the history catches up with the records that were written meanwhile.
+        assert re.search("is (being rebuilt from|catching up with) the log", response.body["detail"]), response
     return response.status == 200
 
 

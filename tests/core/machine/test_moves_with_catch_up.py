@@ -203,6 +203,17 @@ def test_same_instant_in_another_zone_is_for_the_next_day(failing, days, missing
     assert scene.gauge() == missing
 
 
+def test_day_whose_instant_is_owed_for_another_counts_once_through_repeated_moves():
+    scene = CatchUpScene(())
+    moved(scene, "0 23 * * *", "Pacific/Honolulu")
+    scene.until(15, 10)
+    scene.work_off(failing=[14])
+    for _ in range(3):
+        moved(scene, "0 9 * * *")
+        assert scene.gauge() == 2
+        moved(scene, "0 23 * * *", "Pacific/Honolulu")
+
+
 def test_day_whose_instant_was_owed_for_a_day_that_new_bounds_drop_runs():
     scene = CatchUpScene(())
     moved(scene, "30 23 * * *")

@@ -211,8 +211,11 @@ def _former_plans(former: Schedule, owed: Owed) -> tuple[FormerPlan, ...]:
 def _note_passed_over(state: State, schedule: Schedule, instants: Iterable[int]) -> None:
     """After a change of zone, these instants of the new plan can lie among the owed ones of the former plans."""
     for instant in instants:
-        if state.owed.by_id.get(schedule.schedule, Owed()).instants_between(instant, instant):  # for another day
-            _count_unmet(state, schedule.schedule, Unlisted(instant, instant, 1))
+        owed = state.owed.by_id.get(schedule.schedule, Owed())
+        if owed.instants_between(instant, instant):  # for another day
+            counted = owed.unlisted
+            if counted is None or instant not in (counted.first, counted.last):  # else an earlier move has counted it
+                _count_unmet(state, schedule.schedule, Unlisted(instant, instant, 1))
             continue
         before = [each for each in schedule.former_plans if each[0] < instant]
         after = [each for each in schedule.former_plans if each[0] > instant]

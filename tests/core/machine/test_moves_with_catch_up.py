@@ -204,14 +204,14 @@ def test_same_instant_in_another_zone_is_for_the_next_day(failing, days, missing
 
 
 def test_day_whose_instant_is_owed_for_another_counts_once_through_repeated_moves():
-    scene = CatchUpScene(())
-    moved(scene, "0 23 * * *", "Pacific/Honolulu")
-    scene.until(15, 10)
-    scene.work_off(failing=[14])
+    in_utc, in_paris = daily("acme", "30 23 * * *"), replace(daily("acme", "30 0 * * *"), time_zone="Europe/Paris")
+    scene = CatchUpScene((), [in_utc], job=replace(CATCHING_UP, catch_up_seconds=HOUR))
+    scene.down_until(16, 9)
+    assert scene.gauge() == 1
     for _ in range(3):
-        moved(scene, "0 9 * * *")
+        scene.declare([in_paris])
         assert scene.gauge() == 2
-        moved(scene, "0 23 * * *", "Pacific/Honolulu")
+        scene.declare([in_utc])
 
 
 def test_day_whose_instant_was_owed_for_a_day_that_new_bounds_drop_runs():

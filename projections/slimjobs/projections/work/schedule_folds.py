@@ -213,8 +213,10 @@ def _note_passed_over(state: State, schedule: Schedule, instants: Iterable[int])
     for instant in instants:
         owed = state.owed.by_id.get(schedule.schedule, Owed())
         if owed.instants_between(instant, instant):  # for another day
+            # An instant that has its own entry and is also counted was passed over by an earlier move.
             counted = owed.unlisted
-            if counted is None or instant not in (counted.first, counted.last):  # else an earlier move has counted it
+            is_counted = counted is not None and instant in (counted.first, counted.last)
+            if not is_counted or owed.unmet_at(instant) is None:
                 _count_unmet(state, schedule.schedule, Unlisted(instant, instant, 1))
             continue
         before = [each for each in schedule.former_plans if each[0] < instant]

@@ -15,8 +15,8 @@ from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene,
 from tests.core.machine.support.subscriptions import ACME, subscribe
 
 
-def restored(scene, day, hold=hold_back, is_copy=False):
-    state = restore(snapshot_frames(scene.state))
+def restored(saved, day, hold=hold_back, is_copy=False):
+    state = restore(snapshot_frames(saved))
     state.at = at(day, 12)
     held = tuple(hold(state, TimetableCache(), state.at))
     ended = end_active_runs(state) if is_copy else recover(state, "c2", "a", 1)
@@ -30,7 +30,7 @@ def test_failed_running_and_skipped_times_are_listed_as_unknown(hold, is_copy):
     scene.until(15, 10)
     scene.fail()
     scene.until(16, 10)
-    state = restored(scene, 17, hold, is_copy)
+    state = restored(scene.state, 17, hold, is_copy)
     unmet = state.owed.by_id[ACME].unmet()
     assert [(each.instant, each.cause) for each in unmet] == [(at(day), Cause.UNKNOWN) for day in (15, 16, 17)]
     schedule = state.schedules.by_id[ACME]
@@ -39,7 +39,7 @@ def test_failed_running_and_skipped_times_are_listed_as_unknown(hold, is_copy):
 
 def test_times_beyond_the_list_may_have_run_too(monkeypatch):
     monkeypatch.setattr(owed, "MAX_ENTRIES", 0)
-    row = restored(CatchUpScene(), 30).owed.by_id[ACME]
+    row = restored(CatchUpScene().state, 30).owed.by_id[ACME]
     assert row.unlisted_total == 8
     assert row.unknown_count == 16
 
@@ -50,14 +50,28 @@ def test_time_beyond_the_list_counts_once_although_its_make_up_is_unfinished(mon
     scene.down_until(22)
     assert set(scene.queued_days()) & set(range(15, 23))
     days = range(15, 31)
-    assert restored(scene, days[-1]).owed.by_id[ACME].unknown_count == len(days)
+    assert restored(scene.state, days[-1]).owed.by_id[ACME].unknown_count == len(days)
+
+
+@pytest.mark.parametrize(("hold", "is_copy"), [(hold_back, False), (hold_back, True), (hold_back_catch_up, False)])
+@pytest.mark.parametrize("is_queued", [False, True])
+def test_fired_time_beyond_the_list_counts_once_through_restores(monkeypatch, hold, is_copy, is_queued):
+    monkeypatch.setattr(owed, "MAX_ENTRIES", 0)
+    scene = CatchUpScene()
+    if is_queued:
+        scene.trigger("other")
+    scene.until(15, 10)
+    state = scene.state
+    for day in (30, 31):
+        state = restored(state, day, hold, is_copy)
+        assert state.owed.by_id[ACME].unknown_count == len(range(15, day + 1))
 
 
 def test_without_the_key_a_failed_time_may_have_run_but_the_skipped_ones_are_not_owed():
     scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=None))
     scene.until(15, 10)
     scene.fail()
-    assert [each.cause for each in restored(scene, 17).owed.by_id[ACME].unmet()] == [Cause.UNKNOWN]
+    assert [each.cause for each in restored(scene.state, 17).owed.by_id[ACME].unmet()] == [Cause.UNKNOWN]
 
 
 @pytest.mark.parametrize("hold", [hold_back, hold_back_catch_up])
@@ -65,7 +79,7 @@ def test_queued_time_may_have_run_so_its_queue_is_paused_and_a_dismissal_cancels
     scene = CatchUpScene()
     scene.trigger("other")
     scene.until(15, 10)
-    state = restored(scene, 15, hold)
+    state = restored(scene.state, 15, hold)
     assert state.owed.by_id[ACME].unknown_count == 1
     assert state.restrictions.pauses.keys() == {"dump"}
     apply_events(state, (JobDismissed("dump"),))
@@ -92,4 +106,4 @@ def test_node_that_has_loaded_a_snapshot_gives_the_last_room_to_the_same_schedul
 @pytest.mark.parametrize(("window", "is_recorded"), [(CATCHING_UP.catch_up_seconds, True), (None, False)])
 def test_recovery_is_recorded_as_a_restore_if_a_schedule_has_the_key(window, is_recorded):
     scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=window))
-    assert (restored(scene, 17, hold_back_catch_up).schedules.restored is not None) is is_recorded
+    assert (restored(scene.state, 17, hold_back_catch_up).schedules.restored is not None) is is_recorded

@@ -28,7 +28,7 @@ from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.work import failed_run_folds, given_up_folds
 from slimjobs.projections.work.given_up import NamedWork
-from slimjobs.projections.work.owed import SURE_ENTRIES, Owed, SkipNotification
+from slimjobs.projections.work.owed import SURE_ENTRIES, Claim, Owed, SkipNotification
 from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY, MISSING, Cause, Unlisted, Unmet, unpack
 
 
@@ -142,6 +142,7 @@ def note_lost_events(state: State) -> None:
             pending = {each.instant for each in owed.pending() if not (each.is_settled or owed.is_counted(each))}
             if unlisted := [Unmet(each, Cause.UNKNOWN) for each in sorted(pending) if owed.unmet_at(each) is None]:
                 list_unmet(state, schedule, unlisted)
+            owed.replace_due_claims(Claim.REFUSED)  # their times are missing now, so these runs are make-ups
         if state.level >= EVERY_TIME_LEVEL and (owed.packed_unmet or keeps_list(state, schedule)):
             state.owed.mark_unknown(schedule, state.at)
     failed_run_folds.change_all(state, lambda each: each._replace(may_have_run=True))

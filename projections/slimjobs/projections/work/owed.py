@@ -75,7 +75,7 @@ class Claim(enum.IntEnum):
     DUE = 0  # the schedule has fired this run, and needs its success
     REPEAT = 1  # a retry, or a make-up that a caller has requested. A failure makes its time unmet; a stop does not
     SETTLED = 2  # the time is no longer owed, usually after a later success. The entry only tells the run's schedule
-    REFUSED = 3  # the leader's make-up, or a dismissed run that has fired. Like REPEAT, but the schedule's own run
+    REFUSED = 3  # the leader's make-up, or a dismissed or restored fire. Like REPEAT, but the schedule's own run
     SETTLED_OWN = 4  # like SETTLED, but the schedule's own run
 
 
@@ -180,6 +180,10 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
 
     def pending(self) -> Iterator[Pending]:
         return map(Pending._make, _PENDING.iter_unpack(self.packed_pending))
+
+    def replace_due_claims(self, claim: Claim) -> None:
+        pending = (each._replace(claim=claim) if each.claim == Claim.DUE else each for each in self.pending())
+        self.packed_pending = b"".join(starmap(_PENDING.pack, pending))
 
     def own_runs(self) -> tuple[RunId, ...]:
         """The unfinished runs that no caller has requested. A concurrency policy counts these."""
@@ -533,9 +537,7 @@ class OwedTable:
         if owed is None or not owed.packed_pending:
             self.leave(schedule)
             return
-        dismissed = Claim.REFUSED if level >= OWN_CLAIMS_LEVEL else Claim.REPEAT
-        pending = (each._replace(claim=dismissed) if each.claim == Claim.DUE else each for each in owed.pending())
-        owed.packed_pending = b"".join(starmap(_PENDING.pack, pending))
+        owed.replace_due_claims(Claim.REFUSED if level >= OWN_CLAIMS_LEVEL else Claim.REPEAT)
         self._store(schedule, b"")
 
     def mark_outdated(self, schedule: ScheduleId) -> None:

@@ -8,11 +8,16 @@ from slimjobs.core.decide import commands
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.schedules.tables import Schedules
+from slimjobs.projections.work import owed
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
 from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.subscriptions import ACME, pause_and_resume, subscribe
 from tests.core.machine.support.work_scene import HOUR, JOB
+
+IN_UTC = daily("acme", "30 23 * * *")
+IN_PARIS = replace(daily("acme", "30 0 * * *"), time_zone="Europe/Paris")
+"""The same instants as `IN_UTC`, but each is for the next day."""
 
 
 def moved(scene, expression, zone="UTC"):
@@ -204,14 +209,35 @@ def test_same_instant_in_another_zone_is_for_the_next_day(failing, days, missing
 
 
 def test_day_whose_instant_is_owed_for_another_counts_once_through_repeated_moves():
-    in_utc, in_paris = daily("acme", "30 23 * * *"), replace(daily("acme", "30 0 * * *"), time_zone="Europe/Paris")
-    scene = CatchUpScene((), [in_utc], job=replace(CATCHING_UP, catch_up_seconds=HOUR))
+    scene = CatchUpScene((), [IN_UTC], job=replace(CATCHING_UP, catch_up_seconds=HOUR))
     scene.down_until(16, 9)
     assert scene.gauge() == 1
     for _ in range(3):
-        scene.declare([in_paris])
+        scene.declare([IN_PARIS])
         assert scene.gauge() == 2
-        scene.declare([in_utc])
+        scene.declare([IN_UTC])
+
+
+def test_day_whose_instant_is_running_for_another_counts_once_through_repeated_moves():
+    scene = CatchUpScene((), [IN_UTC])
+    scene.until(16, 1)
+    for _ in range(3):
+        scene.declare([IN_PARIS])
+        assert scene.gauge() == 1
+        scene.declare([IN_UTC])
+
+
+def test_day_counts_although_its_instant_is_counted_for_another_that_is_being_made_up(monkeypatch):
+    monkeypatch.setattr(owed, "MAX_ENTRIES", 0)
+    scene = CatchUpScene((), job=replace(CATCHING_UP, catch_up_seconds=1))
+    subscribe(scene, daily("acme", "30 * * * *"))
+    scene.down_until(16, 8)
+    assert scene.state.owed.by_id[ACME].unlisted.last == at(15, 23.5)
+    scene.send(commands.RunSchedule("dump", ACME, scene.new_id(), internal=True, instant=at(15, 23.5)))
+    subscribe(scene, IN_UTC)
+    missing = scene.gauge()
+    subscribe(scene, IN_PARIS)
+    assert scene.gauge() == missing + 1
 
 
 def test_day_whose_instant_was_owed_for_a_day_that_new_bounds_drop_runs():

@@ -159,7 +159,9 @@ class Lateness:
         if schedule.policy == "Replace" and not ledger.successes:  # a worker's work stops only with its last run
             may_be_worker |= any(self.now - run.end < self.usual(schedule).upper + DAY + SLACK for run in runs)
         for time in sorted({*owed[:1], *shown[:1]}):
-            piece, since = Piece(schedule.name, time), max(time, self._progress) if self.job.members else time
+            # A group counts from the progress of its items, unless a later run waits too.
+            is_single_group = self.job.members and max(ledger.queued(schedule), default=time) <= time
+            piece, since = Piece(schedule.name, time), max(time, self._progress) if is_single_group else time
             sure, possible = self._waits(piece, since)
             is_active = any(run.piece == piece for run in ledger.running)  # then the run itself is judged
             is_sure = time in shown and not (may_be_worker or is_active)

@@ -89,7 +89,8 @@ def may_have_notice(judge, kind):
         "PoolPaused": [each for each in job.pool_pauses if each.is_planned],
     }
     if kind == "WorkLate":
-        if judge.findings[kind] and not judge.successes:  # it may be a worker that has just stopped
+        never_succeeded = {each.name for each in job.programs} - {run.job for run in judge.successes}
+        if judge.findings[kind] and never_succeeded:  # it may be a worker that has just stopped, or a group's member
             return True
         times = judge.lateness.possible_workers()
     else:

@@ -17,7 +17,15 @@ from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import AttemptStarted, RunBound, RunFailed, RunId, RunStopping, RunSucceeded
+from slimjobs.eventlog.events.runs import (
+    AttemptStarted,
+    RunBound,
+    RunDeleted,
+    RunFailed,
+    RunId,
+    RunStopping,
+    RunSucceeded,
+)
 from slimjobs.eventlog.events.schedules import ScheduleId, SkipReason
 from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryStart, HistoryStatus
 
@@ -202,9 +210,9 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def end_index(self) -> int:
-        """The index of the record that ended the run. For an unfinished run, it is the index of its last event."""
-        ending = (each for each in self.events if self.recorded_at + each.at == self.ended_at)
-        return self.index + max((each.index for each in ending), default=self.events[-1].index if self.events else 0)
+        """The index of the record that ended the run. If none is known, it is the index of the run's last event."""
+        ending = (each.index for each in self.events if type(each.event) in (RunSucceeded, RunFailed, RunDeleted))
+        return self.index + next(ending, self.events[-1].index if self.events else 0)
 
     def later_events(self) -> Iterator[HistoryRunEvent]:
         """Yields the events after `RunEnqueued`, with the run's id, absolute index and time, and cause filled in."""

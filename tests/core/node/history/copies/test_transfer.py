@@ -1,11 +1,13 @@
 """Copying older history between stores: it continues where it stopped, and claims no more than it got."""
 
 from contextlib import closing
+from random import Random
 
 import pytest
 
 from slimjobs.core.node.history.api import HistoryIncomplete
 from slimjobs.core.node.history.copies import transfer
+from slimjobs.core.ports import Phase
 from slimjobs.projections.history.views import HistoryStart, RetrySkips, RunFilter
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
@@ -95,6 +97,44 @@ def test_copy_tells_who_wrote_the_overrides_of_a_run_from_a_snapshot(tmp_path):
         with log.history() as reader:
             selection = reader.retry_sources(RunFilter(), RetrySkips(), 1, 0).value
             assert [each.trusted for each in selection.sources] == [True]
+
+
+@pytest.mark.parametrize("seconds", [0, 1])
+def test_copy_has_a_deleted_run_that_was_still_stopping_at_the_snapshot(tmp_path, seconds):
+    builder = LogBuilder()
+    builder.configure({})
+    run = builder.enqueue("default")
+    builder.observe(run, Phase.RUNNING)
+    builder.delete("default", run)
+    with closing(LoggedDirectory(tmp_path, builder)) as log:
+        log.first = log.snapshot() + 1
+        log.store.catch_up(log.write())
+        builder.wait(seconds)
+        builder.observe_gone(run)
+        with peer_from(log, 1) as peer:
+            copy(log, peer)
+        assert checked(log) == (HistoryStart(), 1)
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_copy_from_a_peer_that_is_ahead_has_every_run_although_the_time_stands_still(tmp_path, seed):
+    """The log's time stands still while the clock is behind it."""
+    random, builder = Random(seed), LogBuilder()
+    builder.configure(CONFIGURATIONS[0])
+    builder.now -= 365 * 24 * HOUR_MS
+
+    def act(count):
+        builder.run_steps([[random.randrange(1000) for _ in range(3)] for _ in range(count)])
+
+    act(200)
+    with closing(LoggedDirectory(tmp_path, builder)) as log:
+        log.first = log.snapshot() + 1
+        log.store.catch_up(log.write())
+        act(50)
+        builder.drain()
+        with peer_from(log, 1) as peer:
+            copy(log, peer)
+            assert checked(log) == (HistoryStart(), peer.writer.tables.number("SELECT count(*) FROM runs"))
 
 
 def test_peer_passes_on_an_unfinished_copy(log):

@@ -29,6 +29,8 @@ class Backlog:
         """0 while the key does not apply."""
         self.missing = {}
         """Why each time is missing: Skipped, Failed, Stopped, or Unknown if it may have run before a restore."""
+        self._without_run = set()
+        """The times that were skipped, and have no failure since. A restore changes their cause, but not this."""
         self.doubtful = set()
         self.waiting = set()
         self.counted = set()
@@ -76,6 +78,7 @@ class Backlog:
             self.take_over(instant)
             self.doubtful.discard(instant)
             self.missing[instant] = "Skipped"
+        self._without_run.update(instants)
         is_long_gap = not self.catches_up(instants, at)
         too_old = {each for each in instants if is_long_gap or at - each > self.window_ms}
         self.waiting.update(set(instants) - self._retried_in_advance())
@@ -94,6 +97,7 @@ class Backlog:
         for instant in instants:
             self.take_over(instant)
             self.missing[instant] = "Unknown"
+        self._without_run.update(instants)
         self.give_up({*instants, *(each for each in self.waiting if each < instants[0])}, "by a restore")
         self._fit_list()
 
@@ -142,6 +146,7 @@ class Backlog:
                 continue
             if former in self.missing:
                 self.missing[instant] = self.missing[former]
+                (self._without_run.add if former in self._without_run else self._without_run.discard)(instant)
                 self._count_case("missing times taken over after a move")
             self._drop([former])
 
@@ -227,6 +232,7 @@ class Backlog:
         elif why != "Stopped" or instant not in self.missing:
             self.doubtful.discard(instant)
             self.missing[instant] = why
+            self._without_run.discard(instant)
             self._count_case(f"times missing as {why}")
             self._fit_list()
 
@@ -286,11 +292,11 @@ class Backlog:
             times.clear()
 
     def dismiss_time(self, time):
-        """After a move, another time may have taken over its failure."""
+        """After a move, another time may have taken over its failure. One that was skipped is an item of its own."""
         times = self._customer.times
         others = [each for each in self.missing if time.period and times[each].period == time.period]
         for instant in {time.instant, *others} - self.counted:
-            if instant == time.instant or self.missing[instant] != "Skipped":
+            if instant == time.instant or instant not in self._without_run:
                 self._count_each({instant} & self.missing.keys(), "missing times dropped by the dismissal of a run")
                 self.missing.pop(instant, None)
                 self.doubtful.discard(instant)

@@ -67,7 +67,7 @@ class Backlog:
         """Whether these times may wait if they are skipped now."""
         return bool(self.window_ms) and at - instants[0] <= max(self.window_ms, MAX_GAP_MS)
 
-    def skip(self, instants, at):
+    def skip(self, instants, at, instead_of):
         """These times were skipped together, outside a pause."""
         if not self.window_ms:
             self.give_up(set(self.waiting), "without the key")
@@ -75,7 +75,7 @@ class Backlog:
             self._fit_kept_list()
             return
         for instant in instants:
-            self.take_over(instant)
+            self.take_over(instant, instead_of)
             self.doubtful.discard(instant)
             self.missing[instant] = "Skipped"
         self._without_run.update(instants)
@@ -93,9 +93,9 @@ class Backlog:
         runs = self._customer.times[instant].runs
         return self.missing[instant] == "Skipped" and instant not in self.waiting | self.counted and not runs
 
-    def skip_until_restore(self, instants):
+    def skip_until_restore(self, instants, instead_of):
         for instant in instants:
-            self.take_over(instant)
+            self.take_over(instant, instead_of)
             self.missing[instant] = "Unknown"
         self._without_run.update(instants)
         self.give_up({*instants, *(each for each in self.waiting if each < instants[0])}, "by a restore")
@@ -132,8 +132,11 @@ class Backlog:
         """These times have a run already. After a clock reset, a caller can retry the run of a later time."""
         return {run.time.instant for run in self._customer.unfinished.values() if run.is_in_advance}
 
-    def take_over(self, instant):
-        """This time has fired, was skipped or is made up. It stands for the other times of its period."""
+    def take_over(self, instant, instead_of):
+        """This time has fired, was skipped or is made up. It stands for the other times of its period.
+
+        The service may have forgotten the period of a doubtful one, so only there the event's `instead_of` is believed.
+        """
         customer = self._customer
         with_run = {run.time.instant for run in customer.unfinished.values()}
         for former in sorted({*self.missing, *self.doubtful, *with_run} - self.counted) if self.window_ms else ():
@@ -143,6 +146,8 @@ class Backlog:
                 continue  # it was due in a former zone too, and has kept the date that it had there
             if former in self.doubtful:
                 self.doubtful.add(instant)
+                if former in instead_of:
+                    self.waiting.discard(former)
                 continue
             if former in self.missing:
                 self.missing[instant] = self.missing[former]

@@ -68,9 +68,9 @@ class CatchUpChecker:
             self._outage_ends[customer.job] = at
         if event.detail == RESTORE_DETAIL:
             assert not event.waiting, f"{event} may have run"
-            backlog.skip_until_restore(instants)
+            backlog.skip_until_restore(instants, event.instead_of)
         else:
-            backlog.skip(instants, at)
+            backlog.skip(instants, at, event.instead_of)
         if backlog.window_ms:
             customer.waiting = None
             assert list(event.instants) == instants[-len(event.instants) :], f"{event} does not list {instants}"

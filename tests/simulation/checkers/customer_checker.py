@@ -312,7 +312,7 @@ class CustomerChecker:
         time = customer.times[event.instant]
         assert run.scheduled_date == time.day, f"{run} does not have the date {time.day}"
         self._own(customer, Run(run.run, time, record.at, _is_by_schedule(record)), run, record.at)
-        self.catch_up.of(customer).take_over(event.instant)
+        self.catch_up.of(customer).take_over(event.instant, event.instead_of)
 
     def _read_retry(self, event, record):
         original = self._runs[event.retry_of]

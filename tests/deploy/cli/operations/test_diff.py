@@ -266,3 +266,31 @@ def test_edit_of_schedules_with_catch_up_says_what_becomes_of_their_times():
     assert notes(jobs(9), jobs(8)) == [
         "applied now, this passes over 2030-01-01T08:00:00+00:00, so that time runs at once"
     ]
+
+
+@pytest.mark.parametrize("staying", ["acme", "bolt"])
+@pytest.mark.parametrize(
+    "input_of",
+    [
+        lambda customer, version: {"Args": [version, customer]},
+        lambda customer, version: {"Parameters": {"CUSTOMER": customer, "VERSION": version}},
+        lambda customer, version: {"Environments": [{"Name": "A", "Value": version}, {"Name": "B", "Value": customer}]},
+    ],
+)
+def test_pause_is_announced_for_its_own_customer_among_schedules_with_the_same_times(input_of, staying):
+    def jobs(version, *customers):
+        job = {"Command": ["./report"], "Parameters": {"CUSTOMER": {}, "VERSION": {}}}
+        schedules = [{"Schedule": "0 9 * * *", **input_of(each, version)} for each in customers]
+        return {"Configurations": {"report": job}, "Schedules": {"report": schedules}}
+
+    with Simulation(jobs("1", "acme"), tokens={"ops": "admin"}) as simulation:
+        [acme] = simulation.client.schedules("report")
+        simulation.client.pause_schedule("report", acme.id)
+        simulation.reload(jobs("1", "acme", "bolt"))
+        after = jobs("2", staying)
+        _, output = run(json.dumps(after), "--url", simulation.url, SLIMJOBS_TOKEN=simulation.tokens["ops"])
+        simulation.reload(after)
+        [schedule] = simulation.client.request("GET", "/job-schedules/report").body
+    assert schedule["Paused"] is (staying == "acme")
+    successor = "and the new schedule with the same times" if staying == "acme" else "but no new schedule"
+    assert re.findall("note: (.*)", output) == [f"it is paused, {successor} takes over the pause"]

@@ -5,13 +5,18 @@ A schedule's id is derived from its plan, so an edit looks like one removal and 
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Hashable, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
+from functools import partial
+from typing import Final
 
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.cron.passed_over import period_days
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.inputs import encoded_input
+
+_MAX_COMPARED_PARTS: Final = 8
+"""Each costs a pass over the schedules, and each schedule may have parts with names of its own."""
 
 
 def pair_schedules[Old, New](
@@ -21,9 +26,9 @@ def pair_schedules[Old, New](
 
     Schedules are matched by the same times and input, then by the same input, then by the same times. If one removed
     and one added schedule remain, they are paired too. Schedules with the same times are paired even if there are
-    several, so that the run which is due next is not lost. Times that differ only in their bounds come next
-    after equal ones, and then those that differ in their zone. At last, equally many schedules with the same input
-    are paired in the order of their times.
+    several (see `_pair_by_input`), so that the run which is due next is not lost. Times that differ only in their
+    bounds come next after equal ones, and then those that differ in their zone. At last, equally many schedules with
+    the same input are paired in the order of their times.
 
     A new schedule that `catches_up` must share its expression or its input with the old one. Otherwise it may be
     another customer's, and must take over neither the missing times nor the days that are done.
@@ -43,7 +48,11 @@ def pair_schedules[Old, New](
         candidates = _grouped(old, key)
         for value, successors in _grouped(new, key).items() if old else ():
             if not must_be_unique or len(successors) == len(candidates[value]) == 1:
-                for successor, predecessor in zip(successors, candidates[value], strict=False):
+                before, after = (
+                    {each: old[each] for each in candidates[value]},
+                    {each: new[each] for each in successors},
+                )
+                for successor, predecessor in _pair_by_input(before, after):
                     pairs[successor] = predecessor
                     del old[predecessor], new[successor]
     if len(old) == len(new) == 1 and not any(map(catches_up, new.values())):
@@ -55,6 +64,53 @@ def pair_schedules[Old, New](
             predecessors = sorted(candidates[value], key=lambda each: _time_of_day(old[each]))
             pairs.update(zip(successors, predecessors, strict=True))
     return pairs
+
+
+def _pair_by_input[Old, New](old: dict[Old, Plan], new: dict[New, Plan]) -> Iterator[tuple[New, Old]]:
+    """Pairs as many schedules as possible, and removes them from the dicts.
+
+    Say one edit gives all customers a new `FORMAT`. Each must keep its own pause and missing times, so `CUSTOMER` has
+    to decide. It is found as the part of the input that has kept the most values. Parts that have kept fewer are
+    compared too at first, and are then left out one by one. Only the order decides between the schedules that remain.
+    """
+    common = _arguments(old.values()) & _arguments(new.values())
+    names = _kept_parts(old.values(), new.values(), common) if len(old) * len(new) > 1 else []
+    for count in reversed(range(len(names) + 1)):
+        key = partial(_values_of_parts, names[:count], common)
+        candidates = _grouped(old, key)
+        for value, successors in _grouped(new, key).items():
+            for successor, predecessor in zip(successors, candidates[value], strict=False):
+                del old[predecessor], new[successor]
+                yield successor, predecessor
+
+
+def _kept_parts(old: Iterable[Plan], new: Iterable[Plan], common: Collection[str]) -> list[Hashable]:
+    """The names of the parts with values that occur equally often before and after. Those with the most come first."""
+    surplus = Counter(part for plan in old for part in _parts(plan, common).items())
+    surplus.subtract(part for plan in new for part in _parts(plan, common).items())
+    kept = Counter(name for (name, _), count in surplus.items() if count == 0)
+    return [name for name, _ in kept.most_common(_MAX_COMPARED_PARTS)]
+
+
+def _values_of_parts(names: Iterable[Hashable], common: Collection[str], plan: Plan) -> Hashable:
+    return tuple(map(_parts(plan, common).get, names))
+
+
+def _parts(plan: Plan, common: Collection[str]) -> dict[Hashable, Hashable]:
+    """The parts of an input, by name. A new argument can shift the others, so the `common` ones are a part too."""
+    overrides = plan.overrides
+    arguments = overrides.args or ()
+    return {
+        **{("parameter", each.name): each.value for each in overrides.parameters or ()},
+        **{("variable", each.name): each for each in overrides.environments or ()},
+        **{("argument", position): each for position, each in enumerate(arguments)},
+        "arguments": tuple(each for each in arguments if each in common),
+        "image": overrides.image or None,
+    }
+
+
+def _arguments(plans: Iterable[Plan]) -> set[str]:
+    return {each for plan in plans for each in plan.overrides.args or ()}
 
 
 def _input(plan: Plan) -> bytes:

@@ -39,6 +39,8 @@ SHORT_LIST = 9
 """The entries that a schedule has when other schedules have used up the shared list."""
 
 MAX_WAITS = 1000
+"""How often the command may wait for room without getting past an item."""
+
 REST_SECONDS = 8
 """A new leader waits for five seconds, and tries again each second."""
 
@@ -263,16 +265,18 @@ class CatchUp(Incidents):
         """One pass through the list. A colleague may send the same items just before."""
         job, colleague = (SimulatedJob(self, self._history, JOB) for _ in range(2))
         send = {"includes_unknown": self._names_unknown_times}
-        done = set()
+        done, earlier_waits = set(), 0
         while items := [each for each in self._repairable_items() if each.id not in done][:MAX_REPETITIONS]:
             is_overtaken = self.random.random() < 0.3
             job.before_send = partial(colleague.retry_missing, items, **send) if is_overtaken else lambda: None
             result = job.retry_missing(items, **send)
             done.update(each.id for each in items[: len(result.refusals)])
             self._count_case("repairs by the list at once" if is_overtaken else "repairs by the list")
-            if not result.refusals:
+            if result.refusals:
+                earlier_waits = job.waits
+            else:
                 job.wait_for_room(result.no_room)
-                assert job.waits < MAX_WAITS, f"the command does not get past {items[0]}: {result}"
+                assert job.waits - earlier_waits < MAX_WAITS, f"the command does not get past {items[0]}: {result}"
         return bool(done) or job.waits > 0
 
     def _repairable_items(self):

@@ -91,6 +91,22 @@ def test_time_that_was_left_to_a_handler_is_not_made_up_behind_an_earlier_one_th
     assert scene.states() == ["Missing"] * 2
 
 
+def test_time_that_was_left_to_a_handler_is_not_made_up_between_two_that_a_move_passes_over():
+    """The 14th in Honolulu is due after the 15th in UTC, and before the 16th."""
+    scene = CatchUpScene((), job=replace(CATCHING_UP, catch_up_seconds=HOUR))
+    moved(scene, "30 23 * * *", "Pacific/Honolulu")
+    scene.down_until(16, 9)
+    scene.wait(600)
+    assert len(scene.skip_notifications()) == 1
+    subscribe(scene, replace(daily("acme", "30 0 * * *"), starting_deadline_seconds=72 * HOUR))
+    scene.wait(10)
+    scene.work_off()
+    scene.wait(600)
+    assert scene.queued_days() == [16]
+    assert [first for first, _, _ in scene.skip_notifications()] == [at(15, 9.5), at(15, 0.5)]
+    assert scene.states() == ["Missing"] * 2
+
+
 def test_paused_schedule_makes_up_no_time_that_a_move_passes_over():
     scene = CatchUpScene()
     scene.until(15, 8.5)

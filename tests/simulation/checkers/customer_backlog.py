@@ -67,15 +67,15 @@ class Backlog:
         """Whether these times may wait if they are skipped now."""
         return bool(self.window_ms) and at - instants[0] <= max(self.window_ms, MAX_GAP_MS)
 
-    def skip(self, instants, at, instead_of):
-        """These times were skipped together, outside a pause."""
+    def skip(self, instants, at, event):
+        """These times were skipped together, outside a pause. The event is believed only about doubtful times."""
         if not self.window_ms:
             self.give_up(set(self.waiting), "without the key")
             self.doubtful.update(instants)
             self._fit_kept_list()
             return
         for instant in instants:
-            self.take_over(instant, instead_of)
+            self.take_over(instant, event.instead_of)
             self.doubtful.discard(instant)
             self.missing[instant] = "Skipped"
         self._without_run.update(instants)
@@ -85,8 +85,11 @@ class Backlog:
         if too_old:
             too_old |= {each for each in self.expired(at) if each < instants[0]}
             self.give_up(too_old, "after a long gap" if is_long_gap else "beyond the window")
-        if any(self._has_stopped_waiting(each) for each in self.missing if each > instants[-1]):
-            self.give_up(self.waiting & set(instants), "before a time that no longer waits")
+        stopped = max(filter(self._has_stopped_waiting, self.missing.keys() - set(instants)), default=-inf)
+        perhaps_stopped = max(self.doubtful - self.waiting, default=-inf)
+        not_waiting = instants[: len(instants) - event.waiting]
+        blocked = {each for each in instants if each < stopped or (each < perhaps_stopped and each in not_waiting)}
+        self.give_up(self.waiting & blocked, "before a time that no longer waits")
         self._fit_list()
 
     def _has_stopped_waiting(self, instant):

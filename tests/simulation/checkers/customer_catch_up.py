@@ -70,7 +70,7 @@ class CatchUpChecker:
             assert not event.waiting, f"{event} may have run"
             backlog.skip_until_restore(instants, event.instead_of)
         else:
-            backlog.skip(instants, at, event.instead_of)
+            backlog.skip(instants, at, event)
         if backlog.window_ms:
             customer.waiting = None
             assert list(event.instants) == instants[-len(event.instants) :], f"{event} does not list {instants}"

@@ -56,15 +56,15 @@ def completed[Event](state: State, schedule: Schedule, event: Event, calendar: C
         room = min(room, max(MAX_ENTRIES // max(count_schedules(state), 1), SURE_ENTRIES))
     instants = _last_instants(calendar(schedule.plan), event, room)
     listed = instants if len(instants) == event.count else instants[1:]
-    oldest_in_window = at - window_ms(state, schedule)
-    waiting = sum(each >= oldest_in_window for each in listed)
     owed = state.owed.by_id.get(schedule.schedule, Owed())
-    if owed.entry_count:
-        waiting = min(waiting, room - 1)  # if these times fill the list, one entry must count the earlier ones
     moved = taken_over(state, schedule, schedule.plan, calendar, event.first, event.last)
     # A move to another zone can pass over an instant before a missing one, which a handler may already have run.
-    revives_later_time = any(each not in moved for each in owed.no_longer_waiting(after=event.last))
-    may_wait = is_gap_caught_up(state, schedule, event.first, at) and not is_by_restore and not revives_later_time
+    after_given_up = (each + 1 for each in owed.no_longer_waiting(after=event.first) if each not in moved)
+    oldest_to_wait = max([at - window_ms(state, schedule), *after_given_up])
+    waiting = sum(each >= oldest_to_wait for each in listed)
+    if owed.entry_count:
+        waiting = min(waiting, room - 1)  # if these times fill the list, one entry must count the earlier ones
+    may_wait = is_gap_caught_up(state, schedule, event.first, at) and not is_by_restore
     return replace(event, instants=instants, waiting=waiting if may_wait else 0, instead_of=moved)
 
 

@@ -5,8 +5,9 @@ from msgspec.structs import replace
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.projections.schedules.listing import owed_times
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
-from tests.core.machine.support.subscriptions import events
+from tests.core.machine.support.subscriptions import deploy, events
 from tests.core.machine.support.work_scene import HOUR
 
 WIDE = replace(CATCHING_UP, number_parallel_job=5)
@@ -72,6 +73,15 @@ def test_overlapping_time_that_outlasts_the_window_stays_a_fault():
         "its run for 2023-11-15T10:00:00+00:00 was skipped because an earlier run was still active; "
         "slimjobs makes up no time that is older than CatchUpSeconds"
     )
+
+
+def test_time_that_was_skipped_before_the_key_is_not_shown_as_owed():
+    """The make-up of a whole job would run it."""
+    scene = hourly(replace(WIDE, catch_up_seconds=None))
+    deploy(scene, WIDE)
+    scene.until(15, 12.5)
+    [schedule] = scene.state.schedules.of("dump")
+    assert owed_times(scene.state, schedule) == (at(15, 12),)
 
 
 def test_cron_job_does_not_make_up_a_dismissed_time():

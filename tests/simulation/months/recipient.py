@@ -119,7 +119,10 @@ class Recipient:
         """Whether a message says nothing that the last one with repetitions did not say less than a day before."""
         if data["Began"] or data["Ended"] or data["NoticesCount"] > MAX_LISTED:
             return False
-        recent = (each["data"] for each in self.receiver.payloads[:-1] if at - time_of(each) < DAY - SLACK)
+        recent = [each["data"] for each in self.receiver.payloads[:-1] if at - time_of(each) < DAY - SLACK]
+        last_daily = next((each for each in reversed(recent) if each["Ongoing"]), None)
+        if last_daily and not {each["Key"] for each in data["Notices"]} <= _repeated_keys(last_daily):
+            return False  # a notice that has returned is new
         return any(_repeated_keys(data) <= _repeated_keys(each) for each in recent)
 
     def _has_doubled(self, entry, runs, at):

@@ -75,7 +75,7 @@ class Claim(enum.IntEnum):
     DUE = 0  # the schedule has fired this run, and needs its success
     REPEAT = 1  # a retry, or a make-up that a caller has requested. A failure makes its time unmet; a stop does not
     SETTLED = 2  # the time is no longer owed, usually after a later success. The entry only tells the run's schedule
-    REFUSED = 3  # the leader's make-up, or a dismissed or restored fire. Like REPEAT, but the schedule's own run
+    REFUSED = 3  # like REPEAT, but the schedule's own: the leader's make-up, or a DUE run after a dismissal or restore
     SETTLED_OWN = 4  # like SETTLED, but the schedule's own run
 
 
@@ -182,6 +182,7 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         return map(Pending._make, _PENDING.iter_unpack(self.packed_pending))
 
     def replace_due_claims(self, claim: Claim) -> None:
+        """Gives this claim to each pending run that has `Claim.DUE`."""
         pending = (each._replace(claim=claim) if each.claim == Claim.DUE else each for each in self.pending())
         self.packed_pending = b"".join(starmap(_PENDING.pack, pending))
 

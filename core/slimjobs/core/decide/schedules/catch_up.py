@@ -59,6 +59,7 @@ def completed[Event](state: State, schedule: Schedule, event: Event, calendar: C
     owed = state.owed.by_id.get(schedule.schedule, Owed())
     moved = taken_over(state, schedule, schedule.plan, calendar, event.first, event.last)
     # A move to another zone can pass over an instant before a missing one, which a handler may already have run.
+    # All times after a waiting one wait too, so only the instants after that missing one may wait.
     after_given_up = (each + 1 for each in owed.no_longer_waiting(after=event.first) if each not in moved)
     oldest_to_wait = max([at - window_ms(state, schedule), *after_given_up])
     waiting = sum(each >= oldest_to_wait for each in listed)

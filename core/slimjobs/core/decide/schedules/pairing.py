@@ -16,7 +16,7 @@ from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.inputs import encoded_input
 
 _MAX_COMPARED_PARTS: Final = 8
-"""Each costs a pass over the schedules, and each schedule may have parts with names of its own."""
+"""Each compared part of the input costs one pass over the schedules. Without a limit, there could be thousands."""
 
 
 def pair_schedules[Old, New](

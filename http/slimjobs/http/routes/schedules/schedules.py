@@ -104,7 +104,7 @@ class FiresJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True
     """Outcomes, latest first. Those before `KeptFrom` are only in the log; -1 if none are missing.
 
     Roles also get `Owed`, if times lack a success and no run is working on them. Of a series of such times, it has
-    only the first and the last.
+    only the first and the last. It leaves out times that `Forbid` has skipped without `CatchUpSeconds`.
     """
 
     fires: Sequence[Fire]

@@ -193,7 +193,7 @@ def test_prose_of_the_manual_has_no_further_terms_for_missing_work() -> None:
 
 
 def test_versions_appear_only_in_upgrading_and_for_contributors() -> None:
-    assert {"event level", "level 10", "0.5.0", "0.10.0"} <= set(VERSION.findall(read("docs/upgrading.md")))
+    assert {"event level", "level 11", "0.5.0", "0.11.0"} <= set(VERSION.findall(read("docs/upgrading.md")))
     exempt = ("CHANGELOG.md", "docs/upgrading", "docs/development/", "ARCHITECTURE.md")
     pages = [page for page in GUIDES if not page.startswith(exempt)]
     assert [(page, found) for page in pages for found in VERSION.findall(read(page))] == []

@@ -8,7 +8,7 @@ name: slimjobs
 
 services:
   slimfaas:
-    image: slimjobs:0.11.0
+    image: slimjobs:0.12.0
     build:
       context: ../..
       dockerfile: deploy/Dockerfile

@@ -9,28 +9,8 @@ part. The value of an entry quotes the break's step under "Upgrade from" in CHAN
 INTENDED_BREAKS: dict[str, dict[str, str]] = {
     "commands": {},
     "metrics": {},
-    "openapi": {
-        "POST /runs/{id}/retry query skipRetried: default changed from False to True": "add `--include-retried`",
-        "Schedule.EditObstacle: enum changed from ['AddedExternally', 'Declared', 'HiddenValues'] to ['Declared']": (
-            "Edit the others with `PATCH`"
-        ),
-    },
-    "output": {
-        "history: history --csv --all-columns": "add the columns `ScheduledDate` and `Error` at its end",
-        **dict.fromkeys(
-            (
-                f"{section}: status --json"
-                for section in ("after the outage", "make_up_of_a_job", "queues", "single_dismissals")
-            ),
-            "Read `slimjobs missing --json`",
-        ),
-        "history: events --job broken --from 1 --json": "Skip the types that you do not know",
-        "archives: archive new --key key --json": "Skip the types that you do not know",
-        "configurations: check unquoted.yaml": "Put them in quotes.",
-        "configurations: check unquoted.yaml --json": "Put them in quotes.",
-        "configurations: check --strict unquoted.yaml": "Put them in quotes.",
-        "configurations: check --strict unquoted.yaml --json": "Put them in quotes.",
-    },
+    "openapi": {},
+    "output": {},
     "python": {},
     "settings": {},
 }

@@ -42,6 +42,7 @@ RELEASED_LEVELS = {
     8: "e4ac84ccd5f567d68cc33d010a64842ce9f111b9caaa6c2591e5dc2ca7abcbd4",
     9: "e337fba1bed8a7ced9dec212d26f716d1eb0b69481e4fbf2747f3e3e63ca86e3",
     10: "390c664f1784da6f5d724434b9887f2eddc8bc899f15107da63a218c48045768",
+    11: "308da27ed893212e981d3a6ded68d67d35a97cff740872a0b635530178dce9e6",
 }
 """The SHA-256 of all lines of each released level. A release adds its level here."""
 

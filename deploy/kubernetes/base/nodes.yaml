@@ -51,7 +51,7 @@ spec:
                     app: slimfaas
       containers:
         - name: slimfaas
-          image: slimjobs:0.11.0
+          image: slimjobs:0.12.0
           imagePullPolicy: IfNotPresent
           env:
             - name: SlimFaas__JobsConfigurationFile

@@ -75,10 +75,11 @@ $(VENV)/.installed: $(VENV)/.locked pyproject.toml
 	@$(INSTALL) --no-index --no-build-isolation --editable .
 	@touch $@
 
-$(VENV)/.tools: $(VENV)/.installed requirements-dev.lock tests/compatibility/first-releases.lock
+$(VENV)/.tools: $(VENV)/.installed requirements-dev.lock $(wildcard tests/compatibility/*.lock)
 	@$(SAY) "installing the linters and test tools of requirements-dev.lock"
 	@$(LOCKED) -r requirements-dev.lock
 	@$(LOCKED) --upgrade --target $(VENV)/lib/first-releases -r tests/compatibility/first-releases.lock
+	@$(LOCKED) --upgrade --target $(VENV)/lib/earlier-releases -r tests/compatibility/earlier-releases.lock
 	@touch $@
 
 $(VENV)/.go: $(VENV)/.installed requirements-cluster.lock

@@ -1,6 +1,7 @@
 """The code that a node or a command runs: the working tree, a release from git history, or a patched copy.
 
-Source trees use the interpreter and the libraries of the test run. Only the first two releases get their own Quart.
+Source trees use the interpreter and the libraries of the test run. Releases get their own Hypercorn, and the first two
+also their own Quart.
 """
 
 import ast
@@ -139,6 +140,8 @@ def _shared_source(release):
             metadata = tree / "deploy" / f"slimjobs-{release.version}.dist-info" / "METADATA"
             metadata.parent.mkdir(exist_ok=True)
             metadata.write_text(f"Metadata-Version: 2.1\nName: slimjobs\nVersion: {release.version}\n")
+            if release.event_level <= ELEVENTH_CODE.event_level:
+                shutil.copytree(Path(sys.prefix, "lib/earlier-releases"), tree / "http", dirs_exist_ok=True)
             if release in (FIRST_CODE, SECOND_CODE):
                 shutil.copytree(Path(sys.prefix, "lib/first-releases"), tree / "http", dirs_exist_ok=True)
             tree.rename(source)

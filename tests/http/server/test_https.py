@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import shutil
 import socket
@@ -12,6 +13,7 @@ import trio
 import trio.testing
 from h2.errors import ErrorCodes
 from h2.settings import SettingCodes
+from hypercorn.protocol.http_stream import HTTPStream
 from hyperframe.frame import ContinuationFrame, HeadersFrame
 
 from slimjobs.core.decide.commands import Trigger
@@ -158,6 +160,43 @@ async def test_http2_connection_outlives_a_thousand_requests_and_resets(https):
             await http2.flush()
             await trio.testing.wait_all_tasks_blocked(0.01)
         assert (await http2.request()).body == HELLO
+
+
+async def test_http2_connection_keeps_nothing_of_a_finished_request(https):
+    async with https(routed(failing=fails_midway)) as client, client.http2() as http2:
+        for path in ("/finished", "/failing"):
+            await http2.request(path=path)
+        await trio.testing.wait_all_tasks_blocked()
+        gc.collect()
+        kept = [each.scope["path"] for each in gc.get_objects() if type(each) is HTTPStream]
+        assert "/finished" not in kept
+        assert "/failing" not in kept
+
+
+@pytest.mark.parametrize("method", ["GET", "POST"])
+@pytest.mark.parametrize("size", [1, 100_000], ids=["last part", "first part"])
+async def test_http2_reset_ends_a_response_that_waits_for_the_window(https, method, size):
+    sent, ended = [], trio.Event()
+
+    async def app(scope, receive, send):
+        try:
+            await respond(send, bytes(size))
+            sent.append(size)
+        finally:
+            ended.set()
+
+    async with https(app) as client, client.http2() as http2:
+        http2.h2.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 0})
+        stream_id = http2.start(method)
+        while not http2.results[stream_id].headers:
+            await http2.read()
+        await trio.testing.wait_all_tasks_blocked()
+        http2.h2.reset_stream(stream_id, ErrorCodes.CANCEL)
+        await http2.flush()
+        with trio.fail_after(WRITE_SECONDS / 2):
+            await ended.wait()
+    assert sent == []
+    assert [line for line in client.logged if line["log_level"] == "error"] == []
 
 
 async def test_head_of_an_endless_stream_does_not_block_the_server(https):

@@ -16,17 +16,18 @@ import slimjobs.http.server
 # For each module: a digest of the source that was reviewed, and what the adapters rely on.
 REVIEWED = {
     "hypercorn.protocol.http_stream": (
-        "b28bb59de67f",
+        "b4288e146fcb",
         "it calls only `spawn_app` of its task group, and passes the body and the disconnect to what that returns; "
         "`handle` takes `Request`, `Body` and `EndBody`; a response is `Response`, `Body` unless it may have none, "
         "and `EndBody`; a stream that is dropped needs no `StreamClosed`",
     ),
     "hypercorn.protocol.h2": (
-        "4023f69abd22",
-        "`_handle_events`, `_create_stream` (reads `task_group`), `_close_stream`, `_window_updated`, `_send_data`, "
-        "`_flush`, `streams`, `closed`, and `stream_buffers`, whose entry `_send_data` removes after END_STREAM",
+        "13f76ff971b3",
+        "`_handle_events`, `_create_stream` (reads `task_group`), `_send_data`, `_flush`, `closed`; `_close_stream`, "
+        "which forgets a stream; `_close_stream_buffer`, which is called whenever a response can no longer be sent; "
+        "and `stream_buffers`, whose entry `_send_data` removes after END_STREAM",
     ),
-    "hypercorn.trio.task_group": ("debc4abd1b91", "the signature of `spawn_app`, and `spawn` inside `async with`"),
+    "hypercorn.trio.task_group": ("e5434ced4904", "the signature of `spawn_app`, and `spawn` inside `async with`"),
 }
 
 

@@ -1,7 +1,8 @@
 """Runs Hypercorn's HTTP/2 protocol on a `ClientStream`. Imported with the first HTTP/2 connection, to save memory.
 
-It adds what Hypercorn 0.18 lacks: backpressure on responses, a reset for one that fails midway, and limits on streams,
-resets and header blocks. See `adapter` about the use of its internals.
+It adds what Hypercorn lacks: a reset for a response that fails midway, and limits on streams, resets and header blocks.
+A response also waits until each part is sent, so that a stalled stream holds one part, and not Hypercorn's 32 KiB more.
+See `adapter` about the use of its internals.
 """
 
 from __future__ import annotations
@@ -121,8 +122,6 @@ class Http2Connection(H2Protocol):
         for event in events:
             if isinstance(event, h2.events.RequestReceived):
                 await self._accept(event)
-            elif isinstance(event, h2.events.DataReceived) and event.stream_id not in self.streams:
-                self.connection.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
             elif isinstance(event, h2.events.PingAckReceived) and event.ping_data in self._pings:
                 self._pings[event.ping_data].set()
             elif not isinstance(event, h2.events.PriorityUpdated):  # deprecated (RFC 9113 §5.3), and costly to follow
@@ -163,13 +162,12 @@ class Http2Connection(H2Protocol):
             if self._requests:
                 self._server.extra_streams.release()
         request.release()
+        await self._close_stream(stream_id)
         if request.is_complete:
             self._resets_left = min(RESETS, self._resets_left + 1)
-        elif (buffer := self.stream_buffers.get(stream_id)) is not None:
+        elif stream_id in self.stream_buffers:
             self._reset(stream_id, ErrorCodes.INTERNAL_ERROR)
-            await buffer.close()
-            await self._close_stream(stream_id)
-            await self._window_updated(stream_id)  # `send_task` then finds the stream closed, and forgets it
+            await self._close_stream_buffer(stream_id)
             await self._flush()
         if self._client.is_closing:
             self._client.close_when_idle()
@@ -178,6 +176,13 @@ class Http2Connection(H2Protocol):
         with suppress(ProtocolError):  # the client has reset it already
             self.connection.reset_stream(stream_id, code)
             self._resets_left -= 1
+
+    # After a reset, Hypercorn drops the unsent data, and the response would go on as if the client had received it.
+    async def _close_stream_buffer(self, stream_id: int) -> None:
+        request = self._requests.get(stream_id)
+        if request is not None and request.is_responding:
+            request.cancel_scope.cancel()
+        await super()._close_stream_buffer(stream_id)
 
     async def _send_data(self, stream_id: int) -> None:
         await super()._send_data(stream_id)
@@ -210,8 +215,6 @@ class _Http2Request(AsgiRequest):
         is_body = event["type"] == "http.request"
         if is_body and self.is_responding:
             return
-        if not is_body and (buffer := self._buffers.get(self._stream_id)) is not None and buffer.buffer:
-            self.cancel_scope.cancel()  # the client has reset the stream while a part waits for the window
         await super()._put(event)
         if self._is_disconnected and self._scope["method"] in SAFE_METHODS:
             self.cancel_scope.cancel()  # nobody wants the result, and the application may not be watching
@@ -235,7 +238,5 @@ class _Http2Request(AsgiRequest):
         self.cancel_scope.relative_deadline = WRITE_SECONDS
         await self._send(event)  # for the last part, Hypercorn itself waits for the window
         while (buffer := self._buffers.get(self._stream_id)) is not None and (buffer.buffer or buffer.complete):
-            if self._is_disconnected:
-                self.cancel_scope.cancel()
             await self.changed.park()
         self.cancel_scope.relative_deadline = float("inf")

@@ -1,4 +1,4 @@
-"""Short logs of old event levels, with the hashes that release 0.10.0 has computed for their states.
+"""Short logs of old event levels, with the hashes that a release has computed for their states.
 
 No machine of this version writes such a log. But nodes replay them, and `log verify` compares their states with stored
 snapshots. The logs were chosen so that a hash changes if a fold loses its check of the level.

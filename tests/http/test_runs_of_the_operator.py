@@ -7,11 +7,11 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import ObservedResult
 from slimjobs.eventlog.events.definitions import Definition, Requeue, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
+from tests.core.machine.support.levels import with_open_runs
 from tests.http.support import live_node
 from tests.http.support.client import Client, running
 from tests.http.support.runs import in_status, started, trigger, until
@@ -219,14 +219,12 @@ async def test_run_of_a_schedule_belongs_to_its_author(service, caller):
     assert await is_open(service, by_hand.json["Id"]) == (caller == "stranger")
 
 
-async def test_older_run_stays_open_and_a_restart_keeps_newer_ones_closed(tmp_path, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setattr(live_node, "SETTINGS", MachineSettings(event_level=10))
+async def test_older_run_stays_open_and_a_restart_keeps_newer_ones_closed(tmp_path):
+    with with_open_runs():
         async with serving(tmp_path) as service:
             older = await started(service.operator, "report")
             await end(service, older, 0)
     async with serving(tmp_path) as service:
-        await until(service.operator, "/cluster", lambda response: response.json["EventLevel"] > 10)
         newer = await started(service.operator, "report")
         await end(service, newer, 0)
     async with serving(tmp_path) as service:

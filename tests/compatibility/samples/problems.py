@@ -44,7 +44,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Grant, Right
 from slimjobs.eventlog.events.runs import KeyUsed
 from slimjobs.http.middleware.proxies import HIDDEN_PROXY
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
-from slimjobs.projections.state import DroppedFollowUps, State
+from slimjobs.projections.state import State
 from tests.bench.callers import running_node
 from tests.core.decide.support.log_builder import LogBuilder, run_of
 from tests.core.machine.support import stored_steps
@@ -145,7 +145,6 @@ def queues():
     for job in MANY:
         log.enqueue(job, overrides=Overrides(depends_on=(f"{job}.1",)))
         log.append((cluster.DependencyChanged(f"{job}.1", False, "it has no pod"),))
-    log.state.dropped_follow_ups["a"] = DroppedFollowUps(2, log.now, run_of(1), "the queue is full")
     yield found_in(log, queued_jobs=1, queued_bytes=1)
     log = log_with(MANY, expect_success_seconds=1)
     log.append(tuple(JobOverdue(job, log.now, 1) for job in MANY))

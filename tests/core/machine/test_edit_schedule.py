@@ -1,4 +1,4 @@
-"""An edit of a schedule on the leader: a time that is due, a second delivery, and a cluster that is being upgraded."""
+"""An edit of a schedule on the leader: a time that is due, and a second delivery."""
 
 import pytest
 from msgspec.structs import replace
@@ -23,8 +23,8 @@ TO_NINE = editing("Schedule", Plan("0 9 * * *", "UTC"))
 NEW_ARGS = editing("Args", Plan("@daily", "UTC", Overrides(args=("new",))))
 
 
-def with_schedule(**settings):
-    scene = Scene(**settings)
+def with_schedule():
+    scene = Scene()
     scene.send(commands.SetSchedule(ACME, "dump", EIGHT, internal=True, alias="acme"))
     scene.wait(HOUR)
     return scene
@@ -67,12 +67,3 @@ def test_declared_schedule_is_not_edited():
     scene = Scene([EIGHT])
     edit = replace(TO_NINE, schedule=scene.schedule())
     assert isinstance(scene.world.request(edit), errors.DeclaredElsewhere)
-
-
-def test_edit_is_refused_while_the_level_is_held():
-    scene = with_schedule(event_level=10)
-    scene.world.settings = replace(scene.world.settings, event_level=11, hold_event_level=True)
-    scene.outage(1)
-    assert scene.state.level == 10
-    assert "Event level 11 is required for editing a schedule" in scene.world.request(TO_NINE).detail
-    assert scene.state.schedules.by_id[ACME].plan == EIGHT

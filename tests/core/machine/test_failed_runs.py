@@ -492,36 +492,31 @@ def test_after_a_recovery_failed_and_active_runs_may_have_run():
     assert at_once(work.summary("dump")).repairable == 0
 
 
-def raise_level(scene):
-    scene.world.settings = replace(scene.world.settings, event_level=11)
-    scene.outage(1)
-    scene.wait(MINUTE)
-    assert scene.state.level == 11
-
-
 def test_upgrade_raises_no_fault_for_a_failure_that_a_success_had_closed():
-    scene = scene_with(settings={"event_level": 10})
-    fail(scene, "acme")
-    scene.wait(MINUTE)
-    succeed(scene, "bolt")
-    assert items(scene) == []
-    assert outcomes(scene) == ["Closed"]
-    raise_level(scene)
+    """At level 10, the run for acme has failed, and one for bolt has succeeded."""
+    scene = scene_with().upgrade_from("10-failure-closed-by-other-input", 1)
     assert items(scene) == []
     assert scene.wait(2 * DAY) == []
 
 
 @pytest.mark.parametrize(("next_customer", "outcome"), [("acme", "Resolved"), ("bolt", "Closed")])
-def test_last_failure_is_the_one_item_before_and_after_the_upgrade(next_customer, outcome):
-    scene = scene_with(settings={"event_level": 10}, ttl_seconds_after_finished=HOUR)
-    failed = fail(scene, "acme")
-    scene.wait(MINUTE)
-    assert runs(scene) == [failed]
-    raise_level(scene)
+def test_last_failure_from_before_the_upgrade_is_the_one_item(next_customer, outcome):
+    """At level 10, the run for acme has failed, and a message has reported it."""
+    scene = scene_with(ttl_seconds_after_finished=HOUR).upgrade_from("10-reported-failure", 1)
+    [failed] = scene.state.finished
+    assert scene.wait(MINUTE) == []
     assert runs(scene) == [failed]
     assert scene.state.undone == {}
     succeed(scene, next_customer)
     assert outcomes(scene) == [outcome]
+
+
+def test_problem_of_a_follow_up_that_was_dropped_before_the_upgrade_is_closed_with_a_command():
+    scene = chain(load=replace(JOB, max_queued_jobs=1)).upgrade_from("10-reported-dropped-follow-up", 1)
+    [ended] = [each for message in scene.wait(2 * HOUR) for each in message.data["Ended"]]
+    assert ended["Key"] == "Problem/load/follow_up_dropped"
+    assert ended["Outcome"] == "Closed"
+    assert ended["Remedy"].endswith("slimjobs run load")
 
 
 @pytest.mark.parametrize("job", ["dump", "undeclared"])

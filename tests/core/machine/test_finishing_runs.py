@@ -8,7 +8,6 @@ from slimjobs.core.decide.errors import UnknownRun, WrongState
 from slimjobs.core.decide.runs.finishing import MAY_HAVE_FINISHED, logged_finish
 from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.machine.journal import Journal
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import ObservedAttempt, ObservedResult, Phase
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events import runs, schedules
@@ -23,7 +22,7 @@ from tests.compatibility import frozen_logs
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import ID
-from tests.core.machine.support.levels import OPEN_RUNS_LEVEL
+from tests.core.machine.support.levels import with_open_runs
 from tests.core.machine.support.requests import delete, trigger
 from tests.core.machine.support.world_steps import logged, pass_seconds, status_of
 from tests.simulation.engine.world import World, definition
@@ -327,9 +326,9 @@ def test_cancelled_group_stops_a_pod_that_stays():
     assert ends(world, item) == ["Succeeded", "next"]
 
 
-def scheduled(fib=FIB, settings=None):
+def scheduled(fib=FIB):
     """A world in which a schedule for every minute has just started a run."""
-    world = new_world(settings, fib=fib)
+    world = new_world(fib=fib)
     plan = schedules.Plan("* * * * *", "UTC", concurrency=schedules.ConcurrencyPolicy.REPLACE)
     world.request(commands.AddSchedule(ID, "fib", plan, internal=True))
     while not logged(world, schedules.ScheduleFired):
@@ -350,9 +349,9 @@ def test_replace_keeps_the_outcome(seconds_before, is_deleted):
     assert not list(owing_schedules(world.machine.state, "fib"))
 
 
+@with_open_runs()
 def test_stop_by_an_external_caller_leaves_no_time_owed():
-    held = MachineSettings(event_level=OPEN_RUNS_LEVEL)
-    world, run = scheduled(replace(definition(cap=1), visibility=Visibility.PUBLIC), held)
+    world, run = scheduled(replace(definition(cap=1), visibility=Visibility.PUBLIC))
     exit_with_0(world)
     pass_seconds(world, PROMISED_SECONDS)
     stop(world, commands.CancelRun(run, internal=False))

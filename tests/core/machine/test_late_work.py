@@ -12,7 +12,7 @@ from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueuePaused
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
-from tests.core.machine.support.levels import OPEN_RUNS_LEVEL
+from tests.core.machine.support.levels import with_open_runs
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
 
 NIGHTLY, WEEKLY = plan("0 3 * * *"), plan("0 3 * * WED")
@@ -464,8 +464,9 @@ def test_worker_beside_a_busy_slot_stays_a_notice():
     assert (scene.faults(), scene.notices()) == ([], LATE)
 
 
+@with_open_runs()
 def test_worker_that_an_external_caller_has_stopped_is_a_fault():
-    scene = Scene((replace(WEEKLY, concurrency=ConcurrencyPolicy.REPLACE),), event_level=OPEN_RUNS_LEVEL)
+    scene = Scene((replace(WEEKLY, concurrency=ConcurrencyPolicy.REPLACE),))
     scene.wait(4 * HOUR)
     scene.send(commands.CancelRun(scene.active()[0], False))
     assert_fault_after(scene, DAY)

@@ -4,9 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
-from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.definitions import Parameter
-from slimjobs.eventlog.events.faults import FaultMessageQueued, FaultsChanged, ReportedFault
+from slimjobs.eventlog.events.faults import FaultMessageQueued, FaultsChanged
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from tests.core.machine.support.alert_scene import OUTAGE, AlertScene, counts, summaries
 from tests.core.machine.support.subscriptions import events
@@ -36,8 +35,8 @@ def refusing_scene(count, of_other=()):
     return scene
 
 
-def after_outage(count, **settings):
-    scene = AlertScene(at_one(count), {"dump": WIDE}, **settings)
+def after_outage(count):
+    scene = AlertScene(at_one(count), {"dump": WIDE})
     scene.outage(2 * HOUR)
     return scene
 
@@ -157,15 +156,10 @@ def test_healthy_overlap_under_forbid_sends_nothing(has_other_item):
 # The upgrade --------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("level", [10, 11])
-def test_keys_of_skipped_schedules_are_closed_once_and_the_fault_of_their_job_begins(level):
-    scene = after_outage(12, event_level=10)
+def test_keys_of_skipped_schedules_are_closed_once_and_the_fault_of_their_job_begins():
+    """At level 10, a message has named ten skipped schedules, and counted two more."""
+    scene = AlertScene(at_one(12), {"dump": WIDE}).upgrade_from("10-fault-for-each-skipped-schedule", 5)
     keys = [f"ScheduleSkipped/dump/{schedule_id_text(scene.schedule(number))}" for number in range(10)]
-    rows = tuple(ReportedFault(key, "ScheduleSkipped", "dump", "it was skipped") for key in keys)
-    as_released = FaultsChanged(("ops",), rows, others=(("ScheduleSkipped", 2),), reminded_at=scene.state.at)
-    scene.world.machine._journal.record((as_released,), causes.NOTIFICATIONS, scene.state.at)
-    scene.tell()
-    scene.restart_at_level(level)
     received = scene.wait(3 * HOUR)
     assert [each["Key"] for each in entries(received, "Began")] == ["RunFailed/dump"]
     assert sorted(each["Key"] for each in entries(received, "Ended")) == sorted(keys)
@@ -173,20 +167,16 @@ def test_keys_of_skipped_schedules_are_closed_once_and_the_fault_of_their_job_be
     for entry in entries(received, "Ended"):
         assert entry["Outcome"] == "Closed"
         assert entry["Text"].endswith("belongs to the fault RunFailed/dump")
-    scene.restart_at_level(11)
+    scene.outage(5)
     assert summaries(scene.wait(DAY)) == [{"Ongoing": [SKIPPED]}]
 
 
-@pytest.mark.parametrize(("level", "outcome"), [(10, "Closed"), (11, "Resolved")])
-def test_skip_from_event_level_10_is_resolved_only_where_the_state_knows_what_was_given_up(level, outcome):
-    scene = after_outage(1, event_level=10)
-    scene.wait(5 * MINUTE)
-    scene.restart_at_level(level)
+def test_skip_from_before_the_upgrade_is_resolved_by_its_make_up():
+    scene = AlertScene(at_one(1), {"dump": WIDE}).upgrade_from("10-reported-skip", 5)
     make_up(scene, [0])
     scene.succeed()
     [entry] = entries(scene.wait(5 * MINUTE), "Ended")
-    assert entry["Outcome"] == outcome
-    assert (entry["Text"] == "it is unknown whether all its work was done") == (level == 10)
+    assert entry["Outcome"] == "Resolved"
 
 
 @pytest.mark.slow

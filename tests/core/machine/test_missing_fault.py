@@ -21,9 +21,9 @@ def reader_of(*jobs):
     return Rights(False, Grant(Role.READ, "reader", jobs))
 
 
-def failing(*aliases, **settings):
+def failing(*aliases):
     """Their runs for 01:00 have failed, a second apart, the first at 01:12:01."""
-    scene = AlertScene(**settings)
+    scene = AlertScene()
     for minute, alias in enumerate(aliases):
         wanted = plan(f"{minute} 1 * * *")
         scene.send(commands.SetSchedule(id_of_alias("dump", alias), "dump", wanted, True, alias))
@@ -57,21 +57,6 @@ def test_external_caller_gets_only_the_count_of_a_public_job():
     assert entry.failing_schedules == 2
     assert entry.remedy == "ask an operator to run 'slimjobs missing dump'"
     assert entry.alias == entry.newest_failing == entry.make_up_command == entry.dismiss_command == ""
-
-
-def test_below_the_event_level_of_the_list_the_advice_is_a_command_that_works_there():
-    scene = failing("acme", "bolt", event_level=10)
-    [entry] = scene.entries()
-    assert entry.missing == 2
-    assert entry.remedy == f"slimjobs retry dump/{run_id_text(scene.last_failed)}"
-    assert entry.make_up_command == ""
-
-
-def test_below_that_level_a_skipped_time_is_made_up_by_its_own_command():
-    scene = Scene([plan("0 1 * * *")], event_level=10)
-    scene.outage(2 * HOUR)
-    [entry] = scene.entries()
-    assert entry.remedy == f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-15T01:00:00Z"
 
 
 def test_newest_schedule_without_an_alias_is_named_by_its_id():

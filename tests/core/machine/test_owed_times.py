@@ -6,12 +6,11 @@ from msgspec.structs import replace
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Overrides, Requeue, Subscription, Visibility
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from slimjobs.projections.notifications.tables import unpack_notification
-from tests.core.machine.support.levels import OPEN_RUNS_LEVEL
+from tests.core.machine.support.levels import with_open_runs
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
 
 ORDERS, USERS = plan("0 2 * * *", "orders"), plan("0 3 * * *", "users")
@@ -214,8 +213,8 @@ def test_failure_of_a_private_run_stays_hidden_when_its_job_becomes_public():
 # Skips, cancellations and dismissals --------------------------------------------------------------------------------
 
 
-def skipped(**settings):
-    scene = Scene((ORDERS,), **settings)
+def skipped():
+    scene = Scene((ORDERS,))
     scene.outage(3 * HOUR)
     assert scene.faults() == SKIPPED
     return scene
@@ -243,8 +242,9 @@ def test_skip_and_the_failure_of_the_next_run_are_one_item():
     assert scene.entries() == ()
 
 
+@with_open_runs()
 def test_make_up_that_an_external_caller_cancels_must_be_retried():
-    scene = skipped(event_level=OPEN_RUNS_LEVEL)
+    scene = skipped()
     (run,) = scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), True, instant=FIRST_ORDERS)).runs
     scene.send(commands.CancelRun(run, False))
     assert [each.remedy for each in scene.entries()] == [f"slimjobs retry dump/{run_id_text(run)}"]
@@ -255,8 +255,9 @@ def test_make_up_that_an_external_caller_cancels_must_be_retried():
 @pytest.mark.parametrize("is_queued", [False, True])
 @pytest.mark.parametrize("end", [commands.CancelRun, lambda run, internal: commands.DeleteRun("dump", run, internal)])
 @pytest.mark.parametrize(("internal", "expected"), [(True, []), (False, LATE)])
+@with_open_runs()
 def test_only_a_caller_with_a_role_excuses_a_time(internal, expected, end, is_queued):
-    scene = Scene((plan("0 2 15 * *", "orders"),), event_level=EVENT_LEVEL if internal else OPEN_RUNS_LEVEL)
+    scene = Scene((plan("0 2 15 * *", "orders"),))
     ahead = scene.trigger() if is_queued else None
     scene.wait(2 * HOUR)
     (run,) = scene.state.queued if is_queued else scene.active()
@@ -270,8 +271,9 @@ def test_only_a_caller_with_a_role_excuses_a_time(internal, expected, end, is_qu
 
 
 @pytest.mark.parametrize(("internal", "expected"), [(True, []), (False, FAILED)])
+@with_open_runs()
 def test_only_a_caller_with_a_role_excuses_a_failure_by_deleting_it(internal, expected):
-    scene = Scene((ORDERS,), event_level=EVENT_LEVEL if internal else OPEN_RUNS_LEVEL)
+    scene = Scene((ORDERS,))
     scene.wait(2 * HOUR)
     scene.send(commands.DeleteRun("dump", scene.fail(), internal))
     assert scene.faults() == expected

@@ -1,11 +1,9 @@
 """The schedules of a removed job start nothing, although `Default` would accept their runs."""
 
-import json
-
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.decide import commands, dismissal, errors
+from slimjobs.core.decide import commands, errors
 from slimjobs.core.machine.requests.queries import ShowBackup
 from slimjobs.core.node.backups.document import document, head_of, read, read_head
 from slimjobs.eventlog.events.aliases import id_of_alias
@@ -13,7 +11,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import RunEnqueued
 from tests.core.machine.support.alert_scene import AlertScene
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, plan
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, plan
 
 PAYROLL = replace(JOB, command=("./payroll",))
 GENERIC = replace(JOB, command=("./generic",))
@@ -35,8 +33,8 @@ def put(scene, alias="nightly", rights=ADMINISTRATOR):
     )
 
 
-def after_removal(former=PAYROLL, rights=ADMINISTRATOR, **settings):
-    scene = AlertScene(jobs={"default": GENERIC, "payroll": former}, **settings)
+def after_removal(former=PAYROLL, rights=ADMINISTRATOR):
+    scene = AlertScene(jobs={"default": GENERIC, "payroll": former})
     put(scene, rights=rights)
     deploy(scene, default=GENERIC)
     return scene
@@ -49,11 +47,8 @@ def programs(scene):
     return [commands_by_number[each.definition][0] for each in events if type(each) is RunEnqueued]
 
 
-def upgrade(scene, *, is_held):
-    scene.world.settings = replace(scene.world.settings, event_level=11, hold_event_level=is_held)
-    scene.outage(1)
-    scene.wait(MINUTE)
-    assert scene.state.level == (10 if is_held else 11)
+def upgraded(frozen_log):
+    return AlertScene(jobs={"default": GENERIC}).upgrade_from(frozen_log, 1)
 
 
 @pytest.mark.parametrize("rights", [ADMINISTRATOR, APP])
@@ -167,51 +162,40 @@ def test_declared_schedule_starts_nothing_until_its_entry_changes():
 @pytest.mark.parametrize(("jobs", "expected"), [({}, []), ({"payroll": PAYROLL}, ["./payroll"])])
 def test_restored_schedule_still_needs_its_job(jobs, expected):
     content = document(head_of(after_removal().world.request(ShowBackup()).backup))
-    assert json.loads(content)["Format"] == 11
     scene = AlertScene(jobs={"default": GENERIC} | jobs)
     scene.send(commands.RestoreBackup(read(read_head(content))))
     scene.wait(3 * HOUR)
     assert programs(scene) == expected
 
 
-@pytest.mark.parametrize("is_held", [True, False])
-@pytest.mark.parametrize(("former", "rights"), [(PAYROLL, ADMINISTRATOR), (GENERIC, APP)])
-def test_removal_before_the_upgrade_counts(former, rights, is_held):
-    scene = after_removal(former, rights, event_level=10)
-    scene.wait(MINUTE)
-    put(scene, "added-later")
-    upgrade(scene, is_held=is_held)
+@pytest.mark.parametrize("log", ["10-removed-job-with-other-program", "10-removed-job-with-schedule-of-a-role"])
+def test_removal_before_the_upgrade_counts(log):
+    """A second schedule was added after the removal, so that one starts Default."""
+    scene = upgraded(log)
     scene.wait(3 * HOUR)
     assert programs(scene) == ["./generic"]
     assert scene.state.schedules.by_id[ID].last_fired == -1
-    assert scene.world.request(ShowBackup()).backup.schedules[0].job_removed is not is_held
+    assert scene.world.request(ShowBackup()).backup.schedules[0].job_removed
 
 
-def test_removal_that_was_dismissed_as_intended_before_the_upgrade_does_not_count(monkeypatch):
-    monkeypatch.setattr(dismissal, "_refuse_for_removed_job", lambda *_: None)  # the last release accepts it
-    scene = after_removal(event_level=10)
-    scene.send(commands.DismissJob("payroll", internal=True))
-    upgrade(scene, is_held=False)
+def test_removal_that_was_dismissed_as_intended_before_the_upgrade_does_not_count():
+    scene = upgraded("10-dismissed-removal")
     scene.wait(3 * HOUR)
     assert programs(scene) == ["./generic"]
 
 
-def test_dismissal_of_the_job_is_refused_while_it_would_let_default_start():
-    scene = after_removal(event_level=10)
+def test_dismissal_after_the_upgrade_does_not_let_default_start():
+    scene = upgraded("10-removed-job-with-other-program")
     scene.wait(3 * HOUR)
-    refusal = scene.world.request(commands.DismissJob("payroll", internal=True))
-    assert isinstance(refusal, errors.NotPossible)
-    assert "slimjobs dismiss payroll/" in refusal.detail
-    scene.send(commands.DismissSchedule("payroll", ID, internal=True))
+    scene.send(commands.DismissJob("payroll", internal=True))
     assert MISSING not in scene.faults()
     scene.wait(DAY)
-    assert programs(scene) == []
+    assert scene.state.schedules.by_id[ID].last_fired == -1
 
 
-def test_replacement_is_advised_only_where_it_helps():
+def test_refusal_advises_a_replacement():
     by_hand = commands.RunSchedule("payroll", ID, b"by-hand-01", internal=True)
     assert "--replace" in after_removal().world.request(by_hand).detail
-    assert "--replace" not in after_removal(event_level=10).world.request(by_hand).detail
 
 
 def test_trigger_that_starts_default_does_not_do_the_missing_work():

@@ -7,13 +7,12 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.definitions import Overrides, Parameter, ParameterValue, Requeue
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 from slimjobs.projections.notifications import deferred_failures
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.machine.support.alert_scene import AlertScene, failures, summaries
-from tests.core.machine.support.levels import OPEN_RUNS_LEVEL
+from tests.core.machine.support.levels import with_open_runs
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
 
 FAILED = ("RunFailed", "dump")
@@ -96,8 +95,9 @@ def test_both_failures_are_counted_if_the_newer_run_fails_for_good(defer):
 @pytest.mark.parametrize("delay", [None, HOUR], ids=["active", "queued"])
 @pytest.mark.parametrize("has_role", [False, True])
 @pytest.mark.parametrize("deletes", [False, True])
+@with_open_runs()
 def test_failure_is_sent_if_the_newer_run_is_stopped(defer, delay, has_role, deletes):
-    scene = AlertScene(jobs=JOBS, event_level=EVENT_LEVEL if has_role else OPEN_RUNS_LEVEL)
+    scene = AlertScene(jobs=JOBS)
     failed, newer = defer(scene, delay)
     assert scene.wait(10 * MINUTE) == []
     scene.send(commands.DeleteRun("dump", newer, has_role) if deletes else commands.CancelRun(newer, has_role))
@@ -105,8 +105,7 @@ def test_failure_is_sent_if_the_newer_run_is_stopped(defer, delay, has_role, del
     entry = only_entry(received)
     assert entry["Id"] == run_id_text(failed)
     assert entry["ExitCode"] == 1
-    command = "slimjobs retry --missing dump" if has_role else f"slimjobs retry dump/{run_id_text(failed)}"
-    assert f"To run it again: {command}\n" in received[0].message.text
+    assert "To run it again: slimjobs retry --missing dump\n" in received[0].message.text
     assert not scene.state.deferred_failures
     scene.succeed(request(scene, "acme"))
     assert outcomes(scene.wait(MINUTE)) == ["Resolved"]

@@ -28,7 +28,6 @@ from slimjobs.eventlog.events.schedules import ScheduleAdded
 from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.state import State
 from slimjobs.projections.views import DryRun, RunDetail, RunPage, ScheduleList, Status
-from slimjobs.projections.work import skipped_times
 from slimjobs.projections.work.catch_up import count_schedules
 
 MINIMUM: Final = {
@@ -112,7 +111,6 @@ class MemoryGauge:
         state = self._journal.state
         largest_input = max(state.largest_input, state.schedules.largest_input)
         outcomes = state.schedules.ledger_growth + state.owed.growth(len(state.schedules.by_id), self._catching_up)
-        outcomes += skipped_times.growth(state, self._catching_up)
         # Reading and starting much stored work takes the whole reserve, so the guard's part is set aside as that work
         # grows. Setting it aside from the start would keep an idle node from accepting a large group.
         for_guard = min(self._measured.guard_bytes, _stored_work_bytes(state))

@@ -72,11 +72,6 @@ class AlertScene(Scene):
         super().outage(seconds)
         self.tell(self._loaded)
 
-    def restart_at_level(self, level):
-        self.world.settings = msgspec.structs.replace(self.world.settings, event_level=level)
-        self.outage(5)
-        assert self.state.level == level
-
     @property
     def second(self):
         return (self.world.now.wall_ms - MIDNIGHT_MS) / 1000

@@ -1,4 +1,12 @@
-"""Event levels at which tests hold a cluster."""
+"""Runs like those that a cluster has left from below event level 11."""
 
-OPEN_RUNS_LEVEL = 10
-"""External callers can end the operator's runs that were enqueued at this level, also after it has risen."""
+from slimjobs.eventlog.events.runs import RunEnqueued
+from tests.support.next_level import added_at_next_level
+
+
+def with_open_runs():
+    """The runs do not record who has triggered them, so external callers can read and end those of the operator.
+
+    It is a context manager, and can also decorate a test.
+    """
+    return added_at_next_level((RunEnqueued, "external"))

@@ -192,5 +192,4 @@ def test_id_follows_an_edited_job_or_alias() -> None:
 def test_bounds_are_read_back(bound: dict[str, str]) -> None:
     bounded = msgspec.structs.replace(PLAIN, plan=msgspec.structs.replace(PLAIN.plan, **bound))
     backup = Backup("c1", 1, 2, (FULL, bounded))
-    assert head_of(backup).format == 9
     assert read(read_head(document(head_of(backup)))) == backup

@@ -74,7 +74,8 @@ def test_checksum_covers_restrictions():
 
 def test_backup_without_restrictions_has_no_queues():
     written = json.loads(document(head_of(backup_of(cluster(3)))))
-    assert (written["Format"], list(written)) == (9, ["Format", "Cluster", "Index", "Time", "Sha256", "Schedules"])
+    assert written["Format"] == 11
+    assert list(written) == ["Format", "Cluster", "Index", "Time", "Sha256", "Schedules"]
 
 
 def test_first_part_has_the_restrictions():

@@ -33,7 +33,7 @@ from slimjobs.eventlog.events.schedules import (
     SkipReason,
 )
 from slimjobs.projections.schedules.backups import BackupSchedule, QueueRestriction
-from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, NEVER, Schedule, added_schedule
+from slimjobs.projections.schedules.tables import NEVER, Schedule, added_schedule
 from slimjobs.projections.state import State
 
 LOG_AHEAD_MS: Final = 60_000
@@ -114,4 +114,4 @@ def skip_until_restore(state: State, schedule: Schedule, calendar: Calendar, due
     """The event that skips the instants from `due` up to a restore at the time `at`."""
     overdue = msgspec.structs.replace(schedule, next_due=due)
     skipped = skip(overdue, calendar(schedule.plan), at, SkipReason.NO_LEADER, RESTORE_DETAIL)
-    return completed(state, schedule, skipped, calendar, at) if state.level >= EVERY_TIME_LEVEL else skipped
+    return completed(state, schedule, skipped, calendar, at)

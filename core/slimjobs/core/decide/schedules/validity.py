@@ -12,7 +12,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Right
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.definitions.removal_folds import is_left_behind
-from slimjobs.projections.schedules.tables import JOB_REMOVED_LEVEL, Schedule
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
 
@@ -24,8 +24,6 @@ def refuse_left_behind(state: State, schedule: Schedule) -> NotPossible | None:
         f"The job '{schedule.job}' was removed, so this schedule starts nothing. Declare the job again, or remove the "
         "schedule."
     )
-    if state.level < JOB_REMOVED_LEVEL:
-        return NotPossible(detail)
     how = (
         "replace it, as 'slimjobs schedule set --replace' does" if schedule.source is Source.API else "change its entry"
     )

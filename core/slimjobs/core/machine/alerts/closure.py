@@ -12,11 +12,9 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.problems import alert_subject
 from slimjobs.core.machine.alerts.sightings import AnyFault, fault_key, is_missing_work
 from slimjobs.core.machine.alerts.steps import Comparison
 from slimjobs.core.machine.attention.remedies import make_up, retry_command
-from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.eventlog.events.faults import ReportedFault, failure_key
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
@@ -133,10 +131,9 @@ def history_command(job: str) -> str:
 
 
 def _of_older_fault(fault: AnyFault) -> Closure | None:
-    """For what the previous release has reported, and what is reported below event level 11."""
+    """For faults that were reported below event level 11. The state has them until a message reports their end."""
     job = fault.job
-    dropped_follow_up = fault_key(AttentionKind.PROBLEM, job, alert_subject(ProblemKind.FOLLOW_UP_DROPPED, ""))
-    if fault.key == dropped_follow_up:
+    if fault.key == fault_key(AttentionKind.PROBLEM, job, "follow_up_dropped"):
         return Closure(
             "a dropped follow-up does not start by itself", f"if you have not run it since: slimjobs run {job}"
         )

@@ -64,7 +64,7 @@ def tallies_of(
     `in_use` has the keys of the `rows` that must stay, because their faults are open or have returned.
     """
     counted_before = dict(comparison.state.faults.others)
-    # The previous release had a fault for each skipped schedule. Those all end, and the faults of their jobs begin.
+    # Releases up to 0.10.0 stored a fault for each skipped schedule. Those all end, and the faults of their jobs begin.
     former = {
         key for key, row in rows.items() if row.kind == AttentionKind.SCHEDULE_SKIPPED and not is_missing_work(row)
     }

@@ -40,7 +40,7 @@ def failure_items(
     """
     state, viewer, kept_since = remedies
     failing = set()
-    for found in MissingWork(state, viewer, budget, kept_since).summaries():
+    for found in MissingWork(state, viewer, budget).summaries():
         if found is None:
             yield None
             continue

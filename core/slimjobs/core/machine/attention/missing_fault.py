@@ -12,13 +12,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
-from slimjobs.core.machine.attention.remedies import Remedies, make_up, retry_command
+from slimjobs.core.machine.attention.remedies import Remedies, retry_command
 from slimjobs.eventlog.events.roles import EXTERNAL, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import SkipReason, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
-from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.missing import Item, ItemCause, ItemState, Summary
 
 SKIP_CAUSES: Final[dict[SkipReason | None, str]] = {
@@ -65,12 +64,11 @@ def missing_entry(job: str, summary: Summary, remedies: Remedies, *, with_detail
         return entry
     failures = (each for each in (summary.last_failure, *summary.latest) if each and each.cause is ItemCause.FAILED)
     failing = next((each.schedule for each in failures if each.schedule), None)
-    can_repair_all = summary.repairable > 1 and remedies.state.level >= LIST_LEVEL
     return replace(
         entry,
         alias=about.schedule.alias if about and about.schedule else "",
         newest_failing="" if failing is None else failing.alias or schedule_id_text(failing.schedule),
-        make_up_command=repair_command(job) if can_repair_all else "",
+        make_up_command=repair_command(job) if summary.repairable > 1 else "",
         dismiss_command=f"slimjobs dismiss {_narrowest(job, summary, remedies.kept_since)}",
     )
 
@@ -195,7 +193,7 @@ def _remedy(job: str, summary: Summary, remedies: Remedies) -> str:
         return f"ask an operator to run 'slimjobs missing {job}'"
     if newest is None or not summary.repairable:
         return _manual_repair(job, summary)
-    if lone is None and state.level >= LIST_LEVEL:
+    if lone is None:
         return repair_command(job)
     needs_run = newest.state is ItemState.MISSING and not newest.may_have_run
     return repeat_command(state, newest, kept_since) if needs_run else f"slimjobs missing {job}"
@@ -216,10 +214,8 @@ def repeat_command(state: State, item: Item, kept_since: int) -> str:
     """For one item. `kept_since`: the history has the runs that ended since then."""
     has_run = item.cause is not ItemCause.FOLLOW_UP_DROPPED and item.at >= kept_since
     version = state.definition_for(item.job)
-    if version and version.definition.replace_queued and version.definition.requeue and state.level >= LIST_LEVEL:
+    if version and version.definition.replace_queued and version.definition.requeue:
         has_run = False  # if a newer run has replaced its next try, a retry by its id is refused
     if item.run is not None and has_run and not item.is_outdated:
         return retry_command(item.job, item.run)
-    if state.level < LIST_LEVEL and item.schedule is not None and item.instant is not None:
-        return make_up(item.schedule, item.instant)  # the other command needs that level
     return repair_command(item.job)

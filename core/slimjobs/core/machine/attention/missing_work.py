@@ -13,7 +13,6 @@ from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import missing
 from slimjobs.projections.work.failed_run_folds import name_digest
-from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.missing import NOTHING, START, Item, Position, RunScope, Summary
 
 _VISITS_PER_SUMMARY: Final = 10
@@ -22,20 +21,16 @@ _VISITS_PER_ITEM: Final = 3
 
 
 class MissingWork:
-    """`kept_since`: the history has the runs that ended since then. Only below event level 11 are older ones listed."""
-
-    def __init__(self, state: State, viewer: Rights, budget: StepBudget = UNLIMITED, kept_since: int = 0) -> None:
+    def __init__(self, state: State, viewer: Rights, budget: StepBudget = UNLIMITED) -> None:
         self._state = state
         self._viewer = viewer
         self._budget = budget
-        self._kept_since = kept_since if state.level < LIST_LEVEL else 0
 
     def jobs(self) -> list[str]:
         """The names that may have missing work, sorted."""
         state = self._state
-        with_runs = state.failed_runs if state.level >= LIST_LEVEL else state.work
         with_times = state.schedules.by_job if state.owed.by_id else ()
-        names = sorted({*with_runs, *with_times, *state.removed_times})
+        names = sorted({*state.failed_runs, *with_times, *state.removed_times})
         return list(access.usable_jobs(state, self._viewer, Right.READ, names))
 
     def summary(self, job: str) -> Steps[Summary]:
@@ -63,7 +58,7 @@ class MissingWork:
             if all(_is_in_scope(each, scope) for each in (own.newest, own.last_failure) if each):
                 total = total.plus(own)
             yield from self._budget.spend(_VISITS_PER_SUMMARY + owed.entry_count // _ENTRIES_PER_VISIT)
-        of_runs = missing.summary_of_runs(state, job, scope._replace(since=max(scope.since, self._kept_since)))
+        of_runs = missing.summary_of_runs(state, job, scope)
         total = total.plus(of_runs).plus(missing.summary_of_removed(state, job))
         yield from self._budget.spend(VISITS_PER_JOB + _VISITS_PER_SUMMARY + of_runs.total // 3)
         return total
@@ -75,8 +70,7 @@ class MissingWork:
         state = self._state
         scope = self._scope(job)
         if schedule is None and not after[0]:
-            of_runs = scope._replace(since=max(scope.since, self._kept_since))
-            yield from self._spending(missing.items_of_runs(state, job, of_runs, after))
+            yield from self._spending(missing.items_of_runs(state, job, scope, after))
         ids = state.schedules.by_job.get(job, ()) if schedule is None else (schedule.schedule,)
         first = after[0]
         owing = [each for each in ids if each >= first]
@@ -127,11 +121,11 @@ def _is_in_scope(item: Item, scope: RunScope) -> bool:
     return item.run is None or item.at >= scope.since
 
 
-def count_missing(state: State, budget: StepBudget, kept_since: int) -> Steps[tuple[dict[str, int], int]]:
+def count_missing(state: State, budget: StepBudget) -> Steps[tuple[dict[str, int], int]]:
     """The items of each definition, and the number of jobs whose fault is that times were skipped."""
     counts = dict.fromkeys(state.current, 0)
     skipped = 0
-    for found in MissingWork(state, ADMINISTRATOR, budget, kept_since).summaries():
+    for found in MissingWork(state, ADMINISTRATOR, budget).summaries():
         if found is None:
             yield
             continue

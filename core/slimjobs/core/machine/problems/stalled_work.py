@@ -16,15 +16,12 @@ from slimjobs.core.machine.problems.strangers import StrangersSchedules
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleId, schedule_id_text
 from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.queues.restrictions import is_halted, needed_now
-from slimjobs.projections.runs.follow_ups import DROPS_LISTED_MS
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import Queue, State
-from slimjobs.projections.work.failed_runs import LIST_LEVEL
 
 QUEUED_BYTES_PERCENT: Final = 80
 """Whether a trigger fits depends on its size, so this limit is listed before it is reached."""
@@ -72,7 +69,6 @@ class StallFinder:
         yield from self._void_pauses(state)
         yield from lost_restrictions(state, self._now_ms)
         yield from capped(self._deadlocked_groups(state), "group waits for another", "groups wait for each other")
-        yield from self._follow_up_problems(state)
 
     def _queue_problems(self, state: State) -> Iterator[Problem]:
         limits = self._settings.limits
@@ -120,20 +116,6 @@ class StallFinder:
                     yield Problem(text, ProblemKind.DEPENDENCY, name, job, subject=name, by_stranger=by_stranger)
                 if not jobs:
                     yield Problem(text, ProblemKind.DEPENDENCY_OF_NO_JOB, name=name, subject=name)
-
-    def _follow_up_problems(self, state: State) -> Iterator[Problem]:
-        """From the event level of the list on, a dropped follow-up is missing work instead."""
-        for target, dropped in state.dropped_follow_ups.items() if state.level < LIST_LEVEL else ():
-            if self._now_ms - dropped.at < DROPS_LISTED_MS:
-                runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
-                last = f"last after run {run_id_text(dropped.parent)}"
-                yield Problem(
-                    f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}",
-                    ProblemKind.FOLLOW_UP_DROPPED,
-                    job=target,
-                    subject=target,
-                    by_stranger=self.strangers(state).exist_for(_with_parents(state, target)),
-                )
 
     # A schedule that was only refused has the entry `ScheduleSkipped`, so a role needs no second one.
     def _schedule_problems(self, state: State) -> Iterator[Problem]:
@@ -210,15 +192,6 @@ def _full_queues(state: State) -> list[Queue]:
     return [
         each for each in state.waiting_queues() if each.max_queued is not None and each.order.length >= each.max_queued
     ]
-
-
-def _with_parents(state: State, job: str) -> Iterator[str]:
-    """A job, and the jobs that have it as a follow-up."""
-    yield job
-    for name, number in state.current.items():
-        definition = state.versions[number].definition
-        if job in (*definition.on_success, *definition.on_failure):
-            yield name
 
 
 def _invalid_schedule(text: str, schedule: Schedule) -> Problem:

@@ -71,7 +71,7 @@ def _show_gauges(query: queries.ShowGauges, ctx: QueryContext) -> Steps[Gauges]:
     gauges = reads.show_gauges(query, ctx)
     yield from ctx.budget.spend(len(ctx.state.schedules.by_id) + len(ctx.state.queues))
     faults = yield from ctx.count_faults()
-    missing, skipped = yield from count_missing(ctx.state, ctx.budget, ctx.kept_since)
+    missing, skipped = yield from count_missing(ctx.state, ctx.budget)
     return msgspec.structs.replace(
         with_missing_times(gauges, ctx.state, query.rights, missing), faults=faults + skipped
     )

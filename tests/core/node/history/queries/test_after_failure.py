@@ -18,7 +18,7 @@ from slimjobs.eventlog.events import cluster, runs, schedules
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue, Source
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
+from slimjobs.eventlog.events.roles import EXTERNAL
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.projections.history.views import RetrySkips, RunExtras, RunFilter, Unresolved
 from slimjobs.projections.work.missing import ItemState, items_of_runs, items_of_schedule
@@ -250,9 +250,8 @@ def test_success_by_hand_ends_a_scheduled_fault_only_with_the_input_of_the_sched
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is was_open
 
 
-@pytest.mark.parametrize("level", [10, 11])
-def test_success_that_began_before_the_failure_does_not_end_its_fault(tmp_path, level):
-    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)}, event_level=level)
+def test_success_that_began_before_the_failure_does_not_end_its_fault(tmp_path):
+    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)})
     earlier = scene.trigger()
     failed = scene.fail(scene.trigger())
     scene.succeed(earlier)
@@ -262,9 +261,8 @@ def test_success_that_began_before_the_failure_does_not_end_its_fault(tmp_path, 
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is True
 
 
-@pytest.mark.parametrize("level", [10, 11])
-def test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault(tmp_path, level):
-    scene = Scene(event_level=level)
+def test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault(tmp_path):
+    scene = Scene()
     failed = scene.fail(scene.trigger())
     scene.wait(DAY)
     later = scene.trigger()
@@ -446,20 +444,6 @@ def test_make_up_by_a_token_named_schedule_counts(tmp_path):
     records = [(at, replace(each, actors=actors) if at > made_up_after else each) for at, each in records_of(scene)]
     with history_of(records, tmp_path) as history:
         assert history.retry_counts(FAILED, IN_BULK).value.taken == 0
-
-
-def test_role_that_sees_only_some_names_under_default_cannot_tell_whether_the_fault_was_open(tmp_path):
-    scene = Scene(jobs={"default": JOB}, event_level=10)
-    failed = scene.fail(scene.trigger(job="north"))
-    scene.succeed(scene.trigger(job="south"))
-    scene.wait(DAY)
-    dismiss(scene, "default")
-    assert failures_of(scene, tmp_path)[failed].dismissed_while_open is False
-    viewer = Rights(False, Grant(Role.READ, "nora", ("default", "north")))
-    with history_of(records_of(scene), tmp_path, Scope(viewer)) as history:
-        seen = history.run(failed).value
-    assert seen.dismissal is not None
-    assert seen.dismissed_while_open is None
 
 
 def test_no_query_sorts_or_groups_in_memory_without_a_limit(tmp_path):

@@ -9,7 +9,7 @@ from slimjobs.core.audit.archive.queries import ArchiveQueries
 from slimjobs.core.audit.archive.view import ArchiveView
 from slimjobs.core.decide import commands
 from slimjobs.core.node.history.queries.conditions import Scope
-from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
@@ -297,82 +297,6 @@ def test_failure_that_the_retention_has_given_up_is_not_open(tmp_path):
     assert was_open(scene, tmp_path, failed) is False
 
 
-# Failures from before the list are judged as release 0.10.0 did -----------------------------------------------------
-
-
-def failed_invoice(job=JOB, **overrides):
-    """A scene in which the success for another customer has ended the fault of a failure."""
-    scene = Scene(jobs={"dump": job}, event_level=10)
-    failed = scene.fail(scene.trigger(overrides=Overrides(args=("acme",), **overrides)))
-    scene.succeed(scene.trigger("globex"))
-    assert not scene.faults()
-    return scene, failed
-
-
-@pytest.mark.parametrize(("seconds", "counts"), [(0, True), (DAY - 1, True), (DAY, False)])
-def test_dismissal_of_the_job_counts_for_an_unresolved_failure_of_the_last_day(tmp_path, seconds, counts):
-    scene, failed = failed_invoice()
-    scene.wait(seconds)
-    dismiss(scene)
-    assert was_open(scene, tmp_path, failed) is counts
-
-
-@pytest.mark.parametrize("is_retried_first", [False, True])
-def test_only_a_retry_before_the_dismissal_had_resolved_the_failure(tmp_path, is_retried_first):
-    scene, failed = failed_invoice()
-    steps = [lambda: dismiss(scene), lambda: scene.fail(scene.trigger("acme", retry_of=failed))]
-    for step in reversed(steps) if is_retried_first else steps:
-        step()
-    assert was_open(scene, tmp_path, failed) is not is_retried_first
-
-
-@pytest.mark.parametrize("has_succeeded_first", [False, True])
-def test_only_a_scheduled_success_before_the_dismissal_had_resolved_the_failure(tmp_path, has_succeeded_first):
-    scene, failed, _ = failed_time(event_level=10)
-    scene.succeed(scene.trigger("a"))
-    later = next_time(scene)
-    steps = [lambda: dismiss(scene), lambda: scene.succeed(later)]
-    for step in reversed(steps) if has_succeeded_first else steps:
-        step()
-    assert was_open(scene, tmp_path, failed) is not has_succeeded_first
-
-
-def test_success_of_an_edited_schedule_had_resolved_a_try_of_its_former_form(tmp_path):
-    scene = Scene([plan(HOURLY, "a")], {"dump": replace(JOB, requeue=Requeue(1, 900))}, event_level=10)
-    first_try = next_time(scene)
-    scene.declare([plan(HOURLY, "corrected")])
-    scene.fail(first_try)
-    scene.wait(1800)
-    last_try = scene.fail()
-    scene.wait(1800)
-    scene.succeed()
-    dismiss(scene)
-    assert was_open(scene, tmp_path, last_try) is False
-
-
-@pytest.mark.parametrize("is_under_way", [False, True])
-def test_failure_was_resolved_while_a_newer_run_of_its_key_was_under_way(tmp_path, is_under_way):
-    scene, failed = failed_invoice(replace(JOB, replace_queued=True), concurrency_key="acme")
-    newer = scene.trigger(overrides=Overrides(concurrency_key="acme"))
-    steps = [lambda: dismiss(scene), lambda: scene.fail(newer)]
-    for step in steps if is_under_way else reversed(steps):
-        step()
-    assert was_open(scene, tmp_path, failed) is not is_under_way
-
-
-@pytest.mark.parametrize("is_item_retried", [False, True])
-def test_group_was_resolved_by_the_retry_of_its_item(tmp_path, is_item_retried):
-    scene = Scene({"all": (plan(HOURLY),)}, {"dump": JOB, "all": Definition(group_of=("dump",))}, event_level=10)
-    group = make_up(scene, None, None, job="all")
-    item = scene.fail()
-    scene.trigger(job="all")
-    scene.succeed()
-    if is_item_retried:
-        scene.succeed(scene.trigger(retry_of=item))
-    dismiss(scene, "all")
-    assert was_open(scene, tmp_path, group) is not is_item_retried
-
-
 def test_dismissal_of_the_run_counts_at_any_age(tmp_path):
     scene, failed, _ = failed_time()
     scene.succeed(next_time(scene))
@@ -380,29 +304,3 @@ def test_dismissal_of_the_run_counts_at_any_age(tmp_path):
     scene.wait(3 * DAY)
     dismiss_run(scene, failed)
     assert was_open(scene, tmp_path, failed) is True
-
-
-def test_dismissal_of_the_run_takes_the_place_of_one_that_came_too_late(tmp_path):
-    scene, old = failed_invoice()
-    scene.wait(2 * DAY)
-    recent = scene.fail(scene.trigger("initech"))
-    scene.send(commands.DismissJob("dump", internal=True, note="job"))
-    for run in (old, recent):
-        dismiss_run(scene, run, "run")
-    failures = failures_of(scene, tmp_path)
-    assert failures[old].dismissed_while_open is True
-    assert failures[old].dismissal.reason == "run"
-    assert failures[recent].dismissal.reason == "job"
-
-
-def test_dismissal_of_the_schedule_counts_for_its_unresolved_failures_of_any_age(tmp_path):
-    scene, resolved, _ = failed_time(event_level=10)
-    scene.succeed(next_time(scene))
-    unresolved = scene.fail(next_time(scene))
-    scene.succeed(scene.trigger("a"))
-    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
-    scene.wait(3 * DAY)
-    dismiss_schedule(scene, resolved, unresolved)
-    failures = failures_of(scene, tmp_path)
-    assert failures[unresolved].dismissed_while_open is True
-    assert failures[resolved].dismissed_while_open is False

@@ -14,6 +14,7 @@ from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.projections.history.views import HistoryStart, HistoryStatus, RunExtras, RunFilter
+from tests.compatibility import frozen_logs
 from tests.core.audit.archive.support.indexes import IndexedArchive
 from tests.core.machine.support.work_scene import HOUR, Scene, plan
 
@@ -24,7 +25,16 @@ HOURLY = "0 * * * *"
 def records_of(scene):
     """The scene's commands count as those of an administrator."""
     entries = sorted(scene.world.disk.history.items())
-    records = [(index, decode_record(entry.payload)) for index, entry in entries if entry.kind is EntryKind.RECORD]
+    return _with_actors((index, entry.payload) for index, entry in entries if entry.kind is EntryKind.RECORD)
+
+
+def frozen_records(name):
+    """The same for a scene whose log was frozen."""
+    return _with_actors((index, payload) for index, payload, _ in frozen_logs.read(name))
+
+
+def _with_actors(payloads):
+    records = [(index, decode_record(payload)) for index, payload in payloads]
     return [(index, _by_administrator(each) if each.cause == "test" else each) for index, each in records]
 
 
@@ -57,8 +67,11 @@ def from_archive(view):
 
 
 def failures_of(scene, folder):
+    return failures_in(records_of(scene), folder)
+
+
+def failures_in(records, folder):
     """The failed runs by their ids. Single runs and an archive must give the same answers as the list."""
-    records = records_of(scene)
     with history_of(records, folder) as history:
         listed = history.extended_runs(RunExtras(results=True), FAILED, 1000).value
         expected = {run.id: answer(run) for run in listed}

@@ -14,6 +14,8 @@ _MAKE_UPS: Final = "core/node/history/queries/make_ups.py"
 _SKIPS: Final = "core/node/history/queries/make_up_skips.py"
 _TESTS: Final = "core/node/history/queries/test_after_failure.py"
 _DEALT_WITH: Final = "core/node/history/queries/test_dealt_with.py"
+_OPEN_FAULTS: Final = "core/node/history/queries/test_open_faults.py"
+_WAS_OPEN: Final = f"{_OPEN_FAULTS}::test_dismissal_counts_only_for_an_open_failure"
 _CHECKER: Final = "simulation/checkers/test_scheduled_work.py::test_make_ups_of_the_service_are_accepted"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -99,14 +101,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         _FAULTS,
         "start >= started and ",
         "",
-        (f"{_TESTS}::test_success_that_began_before_the_failure_does_not_end_its_fault[10]",),
+        (f"{_WAS_OPEN}[10-success-that-began-before-the-failure]",),
     ),
     Mutant(
         "success-after-dismissal-ends-fault",
         _FAULTS,
         " if end < dismissal.seq]",
         "]",
-        (f"{_TESTS}::test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault[10]",),
+        (f"{_WAS_OPEN}[10-success-just-after-the-dismissal]",),
     ),
     Mutant(
         "success-with-other-input-ends-owed-time",
@@ -134,7 +136,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         _AFTER,
         "(not row.queue or scope.viewer.sees_all_jobs)",
         "True",
-        (f"{_TESTS}::test_role_that_sees_only_some_names_under_default_cannot_tell_whether_the_fault_was_open",),
+        (f"{_OPEN_FAULTS}::test_role_that_sees_only_some_names_under_default_cannot_tell_whether_the_fault_was_open",),
     ),
     Mutant(
         "later-run-by-hand-gets-the-credit",
@@ -148,7 +150,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         _AFTER,
         "row.ended_at < LISTED_FOR_MS",
         "row.ended_at <= LISTED_FOR_MS",
-        (f"{_DEALT_WITH}::test_dismissal_of_the_job_counts_for_an_unresolved_failure_of_the_last_day[86400-False]",),
+        (f"{_WAS_OPEN}[10-closed-failure-dismissed-after-a-day]",),
     ),
     Mutant(
         "ticket-covers-work-that-was-done",

@@ -57,12 +57,13 @@ def test_data_on_no_volume_is_a_fault_and_jobs_still_run(start):
         node.until_status("greet", node.trigger("greet"), "Succeeded")
 
 
-def test_limit_is_the_size_limit(start, tmp_path):
+@pytest.mark.parametrize(("limits", "mib"), [({}, 10), ({"ephemeral-storage": "24Mi"}, 6)])
+def test_limit_follows_from_the_size_limit_and_ephemeral_storage(start, tmp_path, limits, mib):
     with ExitStack() as stack:
-        [node] = start(stack, volumeMounts=mount_at(tmp_path))
+        [node] = start(stack, volumeMounts=mount_at(tmp_path), resources={"limits": limits})
         assert "nothing needs attention" in slimjobs("status", "--url", node.url).stdout
         [limit] = re.findall(r'slimfaas_jobs_limit{limit="disk"} (\S+)', node.request("GET", "/metrics").text)
-        assert float(limit) == 10 << 20
+        assert float(limit) == mib << 20
 
 
 def test_every_node_lists_the_fault_of_one_member(start, tmp_path):

@@ -81,6 +81,67 @@ async def test_limit_is_that_of_the_innermost_mount(find, mounts, limit):
     assert await find(pod(container(mounts)), SlimData__Directory="/database/node") == (limit, ())
 
 
+def limited(written, limit, **more):
+    return {**written, "resources": {"limits": {"cpu": "1", "ephemeral-storage": limit}}, **more}
+
+
+OWN = container({"/database": "unlimited"})
+OTHER = container({}, "other", ())
+ONLY_DATA = [{"name": "unlimited", "emptyDir": {}}]
+
+
+@pytest.mark.parametrize(
+    ("containers", "init_containers", "mib"),
+    [
+        pytest.param([limited(OWN, "250Mi")], [], 150, id="own"),
+        pytest.param([limited(OWN, "300Mi"), OTHER], [], 150, id="logs of another container"),
+        pytest.param([limited(OWN, "200Mi"), limited(OTHER, "100Mi")], [], 150, id="sum"),
+        pytest.param([OWN, limited(OTHER, "300Mi")], [], 150, id="limit of another container"),
+        pytest.param([limited(OWN, "200Mi")], [limited(OTHER, "100Mi", restartPolicy="Always")], 150, id="sidecar"),
+        pytest.param([limited(OWN, "250Mi")], [limited(OTHER, "100Mi")], 150, id="smaller init container"),
+        pytest.param([OWN], [limited(OTHER, "250Mi")], 150, id="larger init container"),
+        pytest.param(
+            [OWN],
+            [limited(OTHER, "50Mi", restartPolicy="Always"), limited(OTHER, "250Mi")],
+            150,
+            id="init container after a sidecar",
+        ),
+        pytest.param([limited(OWN, "40Mi")], [], 10, id="less than the logs"),
+        pytest.param([limited(OWN, "8Mi")], [], 4, id="less than the smallest volume"),
+    ],
+)
+async def test_data_leaves_room_within_the_pods_ephemeral_storage(find, containers, init_containers, mib):
+    assert await find(pod(*containers, initContainers=init_containers, volumes=ONLY_DATA)) == (mib * MIB, ())
+
+
+async def test_other_empty_dirs_on_disk_count_against_ephemeral_storage(find):
+    volumes = [*ONLY_DATA, VOLUMES[0], VOLUMES[2]]
+    assert await find(pod(limited(OWN, "260Mi"), volumes=volumes)) == (150 * MIB, ())
+
+
+@pytest.mark.parametrize(
+    ("volume", "limit"),
+    [
+        ({"emptyDir": {"sizeLimit": "10Mi"}}, 10 * MIB),
+        ({"emptyDir": {"sizeLimit": "250Mi"}}, 150 * MIB),
+        ({"emptyDir": {"sizeLimit": "1Gi", "medium": "Memory"}}, 1024 * MIB),
+        ({"emptyDir": {"medium": "Memory"}}, None),
+        ({"persistentVolumeClaim": {"claimName": "data"}}, None),
+        ({"hostPath": {"path": "/srv"}}, None),
+    ],
+)
+async def test_lowest_limit_that_applies_to_the_volume_counts(find, volume, limit):
+    own = limited(container({"/database": "data"}), "250Mi")
+    assert await find(pod(own, volumes=[{"name": "data", **volume}])) == (limit, ())
+
+
+@pytest.mark.parametrize(("own", "mib"), [(limited(container({}), "250Mi"), 150), (container({}), 675)])
+async def test_data_on_no_volume_keeps_to_the_limits_of_its_container_and_pod(find, own, mib):
+    limit, [fault] = await find(pod(own, limited(OTHER, "1000Mi"), volumes=[]))
+    assert limit == mib * MIB
+    assert fault.kind == "NoVolume"
+
+
 async def test_setting_takes_precedence(find):
     assert await find(pod(container({"/database": "small"})), SlimData__MaxBytes="6Mi") == (6 * MIB, ())
 

@@ -22,13 +22,13 @@ from typing import Final
 import structlog
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
-from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.settings.settings import SMALLEST_VOLUME_BYTES, Settings
 from slimjobs.core.configuration.settings.stateful_set import parse_pod_name
 from slimjobs.core.node.host import detect_environment
 from slimjobs.core.orchestrators.kubernetes.api_server.access import PodAccess
 from slimjobs.core.orchestrators.kubernetes.api_server.api import ApiError, NoResponse, open_api
 from slimjobs.core.orchestrators.kubernetes.discovery.own_pod import Container, Mount, PodLayout, read_layout
+from slimjobs.core.orchestrators.kubernetes.discovery.storage_limits import data_limit
 
 MOUNT_INFO: Final = Path("/proc/self/mountinfo")
 
@@ -61,10 +61,10 @@ async def find_volume(
     name, pod = found
     container = _own_container(pod, environment, mount_points)
     mount = _mount_of(directory, container)
-    if mount is None:
-        return settings, (_no_volume_fault(directory, container, pod, name),)
     if settings.max_bytes is None:
         settings = dataclasses.replace(settings, max_bytes=_limit(settings, mount, container, pod))
+    if mount is None:
+        return settings, (_no_volume_fault(directory, container, pod, name),)
     return settings, ()
 
 
@@ -82,7 +82,7 @@ async def _own_pod(
                     return name, pod
     except (ApiError, NoResponse) as error:
         _log.warning(
-            "cannot read this node's pod; if its data is on an emptyDir with a sizeLimit, set SlimData__MaxBytes",
+            "cannot read this node's pod; if its data is on an emptyDir whose size is limited, set SlimData__MaxBytes",
             reason=str(error),
         )
     return None
@@ -105,23 +105,27 @@ def _mount_of(directory: Path, container: Container) -> Mount | None:
     return max(containing, key=lambda mount: len(_place(mount).parts), default=None)
 
 
-def _limit(settings: Settings, mount: Mount, container: Container, pod: PodLayout) -> int | None:
-    """What the data may take of the mounted volume; None if it has no `sizeLimit` that a node can keep to."""
-    empty_dir = next((volume.empty_dir for volume in pod.volumes if volume.name == mount.name), None)
-    size = 0 if empty_dir is None else int(parse_quantity(empty_dir.size_limit).amount)
-    if size == 0:
+def _limit(settings: Settings, mount: Mount | None, container: Container, pod: PodLayout) -> int | None:
+    """What the data may take; None if Kubernetes sets no limit that a node can keep to."""
+    size = data_limit(pod, container, mount)
+    if size is None:
         return None
+    volume = _volume_name(mount)
     if size < SMALLEST_VOLUME_BYTES:
-        _log.warning("the volume's sizeLimit is below 4Mi, so the data will outgrow it", volume=mount.name)
+        _log.warning("the volume's sizeLimit is below 4Mi, so the data will outgrow it", volume=volume)
         return None
     if settings.backup_directory is not None:
         backups = _resolved(settings.backup_directory)
-        backup_mount = _mount_of(backups, container)
-        shares_volume = backup_mount is not None and backup_mount.name == mount.name
+        shares_volume = _volume_name(_mount_of(backups, container)) == volume
         if shares_volume and not backups.is_relative_to(_resolved(settings.directory)):
             size = max(SMALLEST_VOLUME_BYTES, size - size // BACKUP_SHARE)
-    _log.info("keeping the data within the volume's sizeLimit", volume=mount.name, max_bytes=size)
+    _log.info("keeping the data within the pod's sizeLimit and ephemeral-storage", volume=volume, max_bytes=size)
     return size
+
+
+def _volume_name(mount: Mount | None) -> str:
+    """Empty for the container's writable layer."""
+    return "" if mount is None else mount.name
 
 
 def _no_volume_fault(directory: Path, container: Container, pod: PodLayout, pod_name: str) -> AttentionEntry:

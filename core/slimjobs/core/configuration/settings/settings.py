@@ -449,7 +449,7 @@ class Settings:
         "SlimData__MaxBytes",
         kinds.optional(kinds.byte_size(SMALLEST_VOLUME_BYTES)),
         "",
-        "size limit of the data directory; empty: the volume's size, or in a StatefulSet its emptyDir's sizeLimit",
+        "size limit of the data directory; empty: the volume's size, or in a StatefulSet the limits of its emptyDir",
     )
     retention_days: float = setting(
         "SlimData__RetentionDays", kinds.number("days"), "30", "how long the event history is kept"

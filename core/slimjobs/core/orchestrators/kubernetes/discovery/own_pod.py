@@ -23,10 +23,25 @@ class Mount(msgspec.Struct, frozen=True, rename="camel"):
     mount_path: str
 
 
+class Limits(msgspec.Struct, frozen=True, rename="kebab"):
+    ephemeral_storage: str = "0"
+
+
+class ContainerResources(msgspec.Struct, frozen=True):
+    limits: Limits = Limits()
+
+
 class Container(msgspec.Struct, frozen=True, rename="camel"):
     name: str
     env: tuple[Named, ...] = ()
     volume_mounts: tuple[Mount, ...] = ()
+    resources: ContainerResources = ContainerResources()
+    restart_policy: str = ""
+
+    @property
+    def is_sidecar(self) -> bool:
+        """For an init container: whether it goes on running beside the others."""
+        return self.restart_policy == "Always"
 
 
 class EmptyDir(msgspec.Struct, frozen=True, rename="camel"):
@@ -49,7 +64,7 @@ class PodSecurity(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class PodLayout(msgspec.Struct, frozen=True, rename="camel"):
-    """The part of a pod's `spec` that says where its containers keep their files."""
+    """The part of a pod's `spec` that says where its containers keep their files, and how much they may keep."""
 
     containers: tuple[Container, ...]
     init_containers: tuple[Container, ...] = ()

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from slimjobs.core.orchestrators.kubernetes.objects import POD_EVENTS
 from slimjobs.deploy.cli.reports import unstarted_runs
 from tests.e2e.support.any_cluster import Namespace, serving
 from tests.e2e.support.namespaces import temporary_namespace
@@ -200,6 +201,28 @@ def test_warning_needs_no_repetition_and_ends_with_a_pull(namespace, start, cloc
         assert fault["Text"].endswith(": the cause")
         warn(namespace, served, run, "Pulling", "")
         served.until(lambda: not blocked(served), "the fault is gone")
+
+
+def test_event_of_another_scheduler_is_shown_but_no_fault(namespace, start, clock):
+    message = "Pod not supported on Fargate: volumes not supported: data not supported because: PVC data not bound"
+    with start({"work": BY_HAND}) as served:
+        run = served.trigger("work")
+        warn(namespace, served, run, "FailedScheduling", message)
+        clock.shift(600)
+        assert served.get("/attention") == []
+    with start({"work": BY_HAND}) as served:
+        served.until(lambda: why(served, "work", run) == message, "a new leader finds the event")
+
+
+def test_events_of_the_default_scheduler_are_not_sent_to_the_node(namespace, start):
+    def reasons(fields):
+        listed = namespace.api.get(f"{namespace.path('', 'events')}?fieldSelector={fields}")
+        return [each["reason"] for each in listed.body["items"]]
+
+    with start({"work": HOMELESS}) as served:
+        served.trigger("work")
+        served.until(lambda: "FailedScheduling" in reasons(""), "the scheduler has sent its event")
+        assert reasons(POD_EVENTS) == []
 
 
 def test_failed_mount_is_forgotten_unless_it_is_repeated(namespace, start, clock):

@@ -9,6 +9,7 @@ import yaml
 from tests.core.node.notifications.support.receiver import receiver
 from tests.e2e.support.manifests import NAMESPACE, SLIMFAAS_RULES, one, path_of
 from tests.e2e.support.node_pods import ACCOUNT, pod_by_name
+from tests.e2e.support.webhooks import stripped_gates
 from tests.support.nodes import slimjobs
 from tests.support.ports import LOOPBACK, free_port
 from tests.support.processes import until
@@ -46,6 +47,9 @@ class Scene:
         """Run the job. Returns whether its Job had a gate, and its `podReplacementPolicy`."""
         run = self.node.trigger("work")
         self.node.until_status("work", run, "Succeeded")
+        return self.gating(run)
+
+    def gating(self, run):
         spec = self.admin.get(f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs/work-slimfaas-job-{run}").body["spec"]
         return "schedulingGates" in spec["template"]["spec"], spec["podReplacementPolicy"]
 
@@ -112,6 +116,31 @@ def test_gated_run_says_that_it_waits_for_a_right_that_was_taken_away(scene, hel
         held.release()
         node.until(lambda: node.row("work", run)["Status"] == "Succeeded", "its second pod runs", SECONDS)
         node.until(lambda: scene.faults() == {}, "both faults end", SECONDS)
+
+
+def test_jobs_do_not_rely_on_a_gate_while_it_is_stripped(scene, held):
+    with scene.serve({**JOB, "Command": held.command('test -z "$1" || hold')}) as node:
+        with stripped_gates(scene.admin, NAMESPACE):
+            run = node.trigger("work", "held")
+            fault = node.until(lambda: scene.faults().get("PodsNotGated"), "the fault begins")
+            assert "schedulingGates" in fault["Remedy"]
+            node.until(lambda: scene.gating(run) == (True, "Failed"), "the running Job is changed")
+            assert scene.succeed() == (True, "Failed")
+        scene.succeed()
+        node.until(lambda: scene.faults() == {}, "the fault ends")
+        assert scene.succeed() == GATED
+
+
+def test_gate_that_an_earlier_leader_has_lifted_is_no_fault(scene, held):
+    job = {**JOB, "Command": held.command('test -z "$1" || hold')}
+    with scene.serve(job) as node:
+        run = node.trigger("work", "held")
+        held.ready()
+    with scene.serve(job) as node:
+        assert scene.succeed() == GATED
+        assert scene.gating(run) == GATED
+        node.stop()
+        assert node.logged("a pod of this Job has lost its scheduling gate") == []
 
 
 def test_job_with_a_node_name_runs_without_a_gate(scene):

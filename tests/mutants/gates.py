@@ -10,6 +10,7 @@ from tests.mutants.mutant import Mutant
 CHOICE: Final = "core/decide/runs/gates.py"
 PHASES: Final = "core/orchestrators/kubernetes/status/phases.py"
 TESTS: Final = "core/orchestrators/kubernetes/status/test_duplicates.py"
+STRIPPED: Final = "core/orchestrators/kubernetes/runs/test_stripped_gates.py"
 SEEDS: Final = tuple(f"simulation/test_duplicate_pods.py::test_one_pod_runs_at_a_time[{seed}]" for seed in range(3))
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -56,6 +57,20 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "replace(job, gates_pods=False)",
         "replace(job, gates_pods=True)",
         ("core/orchestrators/kubernetes/runs/test_patch_right.py::test_refused_lift_stops_further_gates_at_once",),
+    ),
+    Mutant(
+        "job-relies-on-a-stripped-gate",
+        "core/orchestrators/kubernetes/runs/manifest.py",
+        "has_gate and not may_lose_gate",
+        "has_gate",
+        (f"{STRIPPED}::test_pod_without_its_gate_changes_its_own_job_and_later_ones",),
+    ),
+    Mutant(
+        "lifted-gate-counts-as-stripped",
+        "core/orchestrators/kubernetes/status/object_cache.py",
+        "if before is None and not pod.terminated:",
+        "if not pod.terminated:",
+        (f"{STRIPPED}::test_no_fault_on_a_former_leader_that_sees_its_successor_lift_a_gate",),
     ),
     Mutant(
         "work-in-doubt-is-not-repeated",

@@ -1,4 +1,4 @@
-"""An admission webhook that never responds. It delays creations inside the API server, for every client."""
+"""Faulty admission control: a webhook that never responds, and a policy that strips scheduling gates."""
 
 from __future__ import annotations
 
@@ -48,3 +48,37 @@ def silent_webhook(admin: AdminApi, namespace: str, resource: str, seconds: int)
             yield silent
         finally:
             admin.request("DELETE", f"{PATH}/{namespace}")
+
+
+@contextmanager
+def stripped_gates(admin: AdminApi, namespace: str) -> Iterator[None]:
+    """Remove the scheduling gates of new pods, like a webhook that has the types of Kubernetes 1.25."""
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+    removal = "[JSONPatch{op: 'remove', path: '/spec/schedulingGates'}]"
+    policy = {
+        "matchConstraints": {
+            "resourceRules": [rule],
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+        },
+        "matchConditions": [{"name": "gated", "expression": "has(object.spec.schedulingGates)"}],
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": removal}}],
+        "reinvocationPolicy": "Never",
+    }
+    base = "/apis/admissionregistration.k8s.io/v1/mutatingadmission"
+    specs = {f"{base}policies": policy, f"{base}policybindings": {"policyName": namespace}}
+
+    def keeps_gates() -> bool | None:
+        spec = {"containers": [{"name": "main", "image": "none"}], "schedulingGates": [{"name": "probe"}]}
+        probe = {"metadata": {"name": "probe"}, "spec": spec}
+        response = admin.post(f"/api/v1/namespaces/{namespace}/pods?dryRun=All", probe)
+        return "schedulingGates" in response.body["spec"] if response.status == 201 else None
+
+    try:
+        for path, spec in specs.items():
+            assert admin.post(path, {"metadata": {"name": namespace}, "spec": spec}).status == 201
+        until(lambda: keeps_gates() is False, "the policy is in force", pause=0.1)
+        yield
+    finally:
+        for path in specs:
+            admin.request("DELETE", f"{path}/{namespace}")
+    until(keeps_gates, "the policy is gone", pause=0.1)

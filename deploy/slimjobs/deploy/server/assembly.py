@@ -154,6 +154,8 @@ async def run_node(
         backend.identify_runner(node.report_runner)
         if settings.gate_pods and backend.patch_right is not None:
             nursery.start_soon(backend.patch_right.review_forever, partial(node.report_attention, "gates"))
+        if settings.gate_pods and backend.stripped_gates is not None:
+            backend.stripped_gates.report_to(partial(node.report_attention, "stripped gates"))
         nursery.start_soon(_set_ready, node, running)
         api_options = limit_connections(api_settings(settings, _local_token(settings), tokens, in_pod=in_pod))
         api_options = msgspec.structs.replace(

@@ -15,11 +15,13 @@ from slimjobs.core.node.startup import OpenedNode
 from slimjobs.core.orchestrators.kubernetes.api_server.access import Access
 from slimjobs.core.ports import Authenticator, Discovery, NullAuthenticator, Orchestrator
 from slimjobs.deploy.server.directory import RUNNER_FOLDER, lock_directory
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.histogram import Histogram
 
 if TYPE_CHECKING:
     from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
     from slimjobs.core.orchestrators.kubernetes.runs.patch_right import PatchRight
+    from slimjobs.core.orchestrators.kubernetes.runs.stripped_gates import StrippedGates
 
 
 class Backend(NamedTuple):
@@ -30,6 +32,7 @@ class Backend(NamedTuple):
     authenticator: Authenticator
     api: Api | None = None
     patch_right: PatchRight | None = None
+    stripped_gates: StrippedGates | None = None
     reviews_tokens: Callable[[], Awaitable[bool]] | None = None
     """Whether the authenticator can check the token of a service account."""
     identify_runner: Callable[[Callable[[str], None]], None] = lambda _: None
@@ -55,8 +58,13 @@ async def open_kubernetes(
     from slimjobs.core.orchestrators.kubernetes.runs.jobs import open_jobs
     from slimjobs.core.orchestrators.kubernetes.status.ownership import Ownership
 
+    def chosen_pod(run: RunId) -> str | None:
+        if (active := machine.state.active.get(run)) is None:
+            return None
+        return "" if active.chosen_pod is None else active.chosen_pod.uid
+
     def ownership() -> Ownership:
-        return Ownership(machine.state.cluster, installation, lambda run: run in machine.state.finished)
+        return Ownership(machine.state.cluster, installation, lambda run: run in machine.state.finished, chosen_pod)
 
     async with (
         open_api(access) as api,
@@ -64,7 +72,9 @@ async def open_kubernetes(
         open_discovery(api, namespace) as discovery,
         open_authenticator(api, namespace) as authenticator,
     ):
-        yield Backend(jobs, discovery, authenticator, api, jobs.patch_right, authenticator.reviews_tokens)
+        yield Backend(
+            jobs, discovery, authenticator, api, jobs.patch_right, jobs.stripped_gates, authenticator.reviews_tokens
+        )
 
 
 @asynccontextmanager

@@ -382,7 +382,12 @@ class WarningEvent(WithMessage, frozen=True, rename="camel"):
 FAILED_CREATE_EVENTS: Final = "involvedObject.kind=Job,reason=FailedCreate"
 """Selects events of Jobs (kubernetes, pkg/controller, FailedCreatePodReason)."""
 
-_FREQUENT_REASONS: Final = "Scheduled", "FailedScheduling", "Pulled", "Created", "Started", "Unhealthy", "BackOff"
+_FREQUENT_REASONS: Final = "Scheduled", "Pulled", "Created", "Started", "Unhealthy", "BackOff"
 
-POD_EVENTS: Final = ",".join(["involvedObject.kind=Pod", *(f"reason!={each}" for each in _FREQUENT_REASONS)])
-"""Selects the events of pods. A selector cannot list the wanted reasons, so it excludes frequent unwanted ones."""
+POD_EVENTS: Final = ",".join(
+    ["involvedObject.kind=Pod", f"source!={DEFAULT_SCHEDULER}", *(f"reason!={each}" for each in _FREQUENT_REASONS)]
+)
+"""Selects the events of pods. A selector cannot list the wanted reasons, so it excludes frequent unwanted ones.
+
+The default scheduler writes all that it says into the pod's status too.
+"""

@@ -1,4 +1,4 @@
-"""Watches Kubernetes' events, which alone say why a pod is not created, does not start, or was stopped.
+"""Watches Kubernetes' events, which alone say why a pod is not created or placed, does not start, or was stopped.
 
 Both watches are optional, since an older Role does not allow them.
 """
@@ -6,7 +6,7 @@ Both watches are optional, since an older Role does not allow them.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from typing import Final
 from urllib.parse import urlencode
@@ -23,6 +23,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import WarningEvent
 from slimjobs.core.orchestrators.kubernetes.status import stop_warnings
 from slimjobs.core.orchestrators.kubernetes.status.attempts import ms
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
+from slimjobs.core.orchestrators.kubernetes.status.scheduler_events import FAILED_SCHEDULING
 from slimjobs.core.orchestrators.kubernetes.status.wait_events import PULLING, SETUP_REASONS
 from slimjobs.core.ports import Changed
 
@@ -35,6 +36,9 @@ EXPIRY_CHECK_SECONDS: Final = 5.0
 
 _OF_A_RUN: Final = "-slimfaas-job-"
 """Part of the name of every run's Job and pod."""
+
+type _Selected = WarningEvent | str
+"""An event to apply, or the uid of an object to report because the cache has taken its event already."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 
@@ -67,7 +71,7 @@ class EventWatches:
                     await self._send(changed)
             await trio.sleep(EXPIRY_CHECK_SECONDS)
 
-    async def _watch(self, fields: str, select: Callable[[WarningEvent], WarningEvent | None]) -> None:
+    async def _watch(self, fields: str, select: Callable[[WarningEvent], _Selected | None]) -> None:
         kind, logged = watch.ResourceKind(objects.events_path(self._namespace), WarningEvent, fields=fields), ""
         async with aclosing(watch.list_and_watch_reduced(self._api, kind, select)) as changes:
             async for change in changes:
@@ -78,13 +82,16 @@ class EventWatches:
                         logged = detail
                         await trio.sleep(RETRY_SECONDS)
                     case watch.FullList():
-                        await self._apply(*sorted(change.items, key=_order))
-                    case watch.Put(event):
-                        await self._apply(event)
+                        await self._apply(change.items)
+                    case watch.Put(item):
+                        await self._apply([item])
                 del change  # may be a whole list: freed before waiting
 
-    async def _apply(self, *events: WarningEvent) -> None:
-        for event in events:
+    async def _apply(self, selected: Sequence[_Selected]) -> None:
+        for uid in {item for item in selected if isinstance(item, str)}:
+            if (changed := self._cache.report(uid)) is not None:
+                await self._send(changed)
+        for event in sorted((item for item in selected if isinstance(item, WarningEvent)), key=_order):
             uid = event.involved_object.uid
             at_ms = _last_ms(event)
             if event.reason in SETUP_REASONS:
@@ -97,10 +104,13 @@ class EventWatches:
             if changed is not None:
                 await self._send(changed)
 
-    def _relevant_to_a_pod(self, event: WarningEvent) -> WarningEvent | None:
+    def _relevant_to_a_pod(self, event: WarningEvent) -> _Selected | None:
+        is_of_a_run = _OF_A_RUN in event.involved_object.name
+        if event.reason == FAILED_SCHEDULING:  # a list may have dozens for each pod, and the cache keeps only one
+            return self._cache.note_scheduler_event(event, _last_ms(event)) if is_of_a_run else None
         if event.reason == PULLING:  # a list may have thousands of these
             return event if self._cache.setting_up(event.involved_object.uid) else None
-        is_stop = stop_warnings.reports_stop(event) and _OF_A_RUN in event.involved_object.name
+        is_stop = stop_warnings.reports_stop(event) and is_of_a_run
         return event if is_stop or event.reason in SETUP_REASONS else None
 
     # The cache forgets the pods of a Job that has ended. Stops are rare, so the pod is read again.

@@ -36,6 +36,7 @@ from slimjobs.core.orchestrators.kubernetes.runs.outputs import (
 )
 from slimjobs.core.orchestrators.kubernetes.runs.patch_right import PatchRight
 from slimjobs.core.orchestrators.kubernetes.runs.sidecars import sidecar_patches
+from slimjobs.core.orchestrators.kubernetes.runs.stripped_gates import StrippedGates
 from slimjobs.core.orchestrators.kubernetes.status.attempts import TERMINAL_PHASES
 from slimjobs.core.orchestrators.kubernetes.status.numbering import NO_STARTS, AttemptLookup, without_log
 from slimjobs.core.orchestrators.kubernetes.status.ownership import Ownership
@@ -66,6 +67,7 @@ class KubernetesJobs:
         attempt_starts: AttemptLookup,
     ) -> None:
         self.patch_right = PatchRight(api, namespace)
+        self.stripped_gates = StrippedGates(api, namespace)
         self._attempt_starts = attempt_starts
         self._ownership = ownership
         self._api = api
@@ -102,7 +104,9 @@ class KubernetesJobs:
 
     def observe(self) -> AsyncIterator[ports.Observation]:
         """See the port. The watch stops when the last reference to the iterator is dropped."""
-        watch = Observations(self._api, self._namespace, self._nursery, self._ownership(), self._attempt_starts)
+        watch = Observations(
+            self._api, self._namespace, self._nursery, self._ownership(), self._attempt_starts, self.stripped_gates
+        )
         self._latest_watch = weakref.ref(watch)
         return watch
 
@@ -145,7 +149,7 @@ class KubernetesJobs:
         if job.gates_pods and not await self.patch_right.is_granted():
             job = msgspec.structs.replace(job, gates_pods=False)
         try:
-            body = manifest(job, self._ownership().installation)
+            body = manifest(job, self._ownership().installation, may_lose_gate=self.stripped_gates.are_found)
         except TemplateUnusable as error:
             return ports.Rejected(str(error))
         response = await self._api.call("POST", objects.jobs_path(self._namespace), body)

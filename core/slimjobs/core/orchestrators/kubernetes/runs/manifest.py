@@ -32,8 +32,8 @@ class TemplateUnusable(ValueError):
     """The pod template has a wrong structure, so that nothing can be applied to it. The message says where."""
 
 
-def manifest(job: Job, installation: str = "") -> JsonObject:
-    """The Job to create. Raises `TemplateUnusable`."""
+def manifest(job: Job, installation: str = "", *, may_lose_gate: bool = False) -> JsonObject:
+    """The Job to create. With `may_lose_gate`, it does not rely on its gate. Raises `TemplateUnusable`."""
     definition = job.definition
     template, labels, annotations, has_gate = _pod_template(job, installation)
     spec: JsonObject = {
@@ -41,7 +41,7 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
         "parallelism": 1,
         "completions": 1,
         "backoffLimit": definition.backoff_limit,
-        "podReplacementPolicy": _replacement_policy(definition, annotations, has_gate=has_gate),
+        "podReplacementPolicy": _replacement_policy(definition, annotations, has_gate=has_gate and not may_lose_gate),
         "ttlSecondsAfterFinished": objects.MAX_TTL_SECONDS,
         "template": template,
     }

@@ -15,6 +15,7 @@ import random
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
+from functools import partial
 from typing import Final, NamedTuple
 
 import trio
@@ -24,6 +25,7 @@ from slimjobs.core.orchestrators.kubernetes.api_server import watch
 from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
 from slimjobs.core.orchestrators.kubernetes.api_server.pump import Pump, Send
 from slimjobs.core.orchestrators.kubernetes.runs.events import EventWatches
+from slimjobs.core.orchestrators.kubernetes.runs.stripped_gates import StrippedGates
 from slimjobs.core.orchestrators.kubernetes.status.numbering import AttemptLookup
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache, Update
 from slimjobs.core.orchestrators.kubernetes.status.ownership import Ownership
@@ -59,13 +61,20 @@ class Observations(AsyncIterator[Observation]):
     """
 
     def __init__(
-        self, api: Api, namespace: str, nursery: trio.Nursery, ownership: Ownership, attempt_starts: AttemptLookup
+        self,
+        api: Api,
+        namespace: str,
+        nursery: trio.Nursery,
+        ownership: Ownership,
+        attempt_starts: AttemptLookup,
+        stripped_gates: StrippedGates,
     ) -> None:
         self._ownership = ownership
         self._api = api
         self._namespace = namespace
         self._nursery = nursery
-        self.cache = ObjectCache(attempt_starts)
+        self.cache = ObjectCache(attempt_starts, partial(stripped_gates.check, ownership))
+        self._gate_guard = Pump[None](nursery, lambda _: stripped_gates.guard())  # it outlasts a lost watch
         self._watches: Pump[Observation | _WatchLost] | None = None
         self._error: str | None = ""
         self._is_reported = False

@@ -9,7 +9,7 @@ An object whose end is certain can only be deleted, or get a warning. So only it
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 import msgspec
 
@@ -18,8 +18,9 @@ from slimjobs.core.orchestrators.kubernetes.status import interruptions
 from slimjobs.core.orchestrators.kubernetes.status.duplicates import NO_DUPLICATES, Duplicates
 from slimjobs.core.orchestrators.kubernetes.status.numbering import AttemptLookup, AttemptStarts, without_log
 from slimjobs.core.orchestrators.kubernetes.status.phases import FINAL, observed, removed
+from slimjobs.core.orchestrators.kubernetes.status.scheduler_events import EarlyEvents, SchedulerEvent
 from slimjobs.core.orchestrators.kubernetes.status.stop_warnings import with_stop
-from slimjobs.core.orchestrators.kubernetes.status.summaries import JobSummary, PodSummary
+from slimjobs.core.orchestrators.kubernetes.status.summaries import JobSummary, PhaseStatus, PodSummary
 from slimjobs.core.orchestrators.kubernetes.status.wait_events import WaitEvents
 from slimjobs.core.ports import Changed, Listed, ObservedJob, Phase, PodState, Unobserved, Vanished
 from slimjobs.core.redaction import NEVER_STARTED
@@ -28,6 +29,9 @@ Update = Changed | Vanished | Unobserved | None
 """The result of a change. `Unobserved`: only new lists can tell whether an object is gone, because its Job or one
 of its pods was not reported yet.
 """
+
+OnNewPod = Callable[[JobSummary, PodSummary], None]
+"""Gets the state in which a pod was first seen, unless it had terminated, as soon as its Job is known."""
 
 
 class _LiveObject(msgspec.Struct):
@@ -51,6 +55,23 @@ class _LiveObject(msgspec.Struct):
     stops: dict[str, int] = {}
     why_unstarted: str = ""
     """Why it was last waiting for its first attempt. Empty if one has started, or may have started unobserved."""
+    unplaced: SchedulerEvent | None = None
+    """The latest event about one of `pods` that no scheduler has placed."""
+    new_pods: tuple[PodSummary, ...] = ()
+    """The pods that are still to be passed to `OnNewPod`."""
+
+    @property
+    def blocked_reason(self) -> PhaseStatus | None:
+        """What events say about its next pod."""
+        status = None if self.waits is None else self.waits.status
+        if status is None and self.unplaced is not None:
+            return self.unplaced.status
+        return status
+
+    def is_unplaced(self, uid: str) -> bool:
+        """Whether only an event can say why the pod with this uid has no machine."""
+        pod = self.pods.get(uid)
+        return pod is not None and pod.waits_unexplained and not pod.terminated
 
     @property
     def ungated(self) -> int:
@@ -117,8 +138,10 @@ class _LiveObject(msgspec.Struct):
 class ObjectCache:
     """The objects by uid. It survives a lost watch, so that attempts keep their numbers."""
 
-    def __init__(self, attempt_starts: AttemptLookup = without_log) -> None:
+    def __init__(self, attempt_starts: AttemptLookup = without_log, on_new_pod: OnNewPod = lambda *_: None) -> None:
         self._attempt_starts = attempt_starts
+        self._on_new_pod = on_new_pod
+        self._early_events = EarlyEvents()
         self._live: dict[str, _LiveObject] = {}
         self._ended: dict[str, ObservedJob] = {}
         self._setting_up: dict[str, str] = {}
@@ -246,6 +269,9 @@ class ObjectCache:
         before = live.pods.get(pod.uid)
         if before is None or (before.terminated, before.is_set_up) != (pod.terminated, pod.is_set_up):
             live.waits = None
+        if before is None and not pod.terminated:
+            live.new_pods += (pod,)
+            live.unplaced = self._early_events.take(pod.uid) or live.unplaced
         if before is not None:
             ending = interruptions.combined(before.ending, pod.ending)
             others = interruptions.combined(before.others, pod.others)
@@ -291,6 +317,22 @@ class ObjectCache:
         live.waits.on_setup_event(event, at_ms)
         return self.expire_events(uid, now_ms)
 
+    def note_scheduler_event(self, event: WarningEvent, at_ms: int) -> str | None:
+        """A scheduler has not placed a pod. Returns the uid of the object to `report`, if that may have changed."""
+        noted = SchedulerEvent(event.involved_object.uid, at_ms, event.message)
+        if (uid := self.setting_up(noted.pod)) is None:
+            self._early_events.add(noted)
+            return None
+        live = self._live[uid]
+        if not live.is_unplaced(noted.pod) or (live.unplaced is not None and live.unplaced.at_ms > at_ms):
+            return None
+        live.unplaced = noted
+        return uid
+
+    def report(self, uid: str) -> Changed | None:
+        """The object's state, if it has changed since the last report."""
+        return self._report(uid, self._live[uid]) if uid in self._live else None
+
     def with_expiring_events(self) -> list[str]:
         """The uids of the objects with an event that holds only while it is repeated."""
         return [uid for uid, live in self._live.items() if live.waits is not None and live.waits.may_expire]
@@ -330,10 +372,15 @@ class ObjectCache:
         before = live.reported
         if not self._is_listed or (live.job is None and not live.is_gone):
             return None
+        if live.job is not None:
+            for pod in live.new_pods:
+                self._on_new_pod(live.job, pod)
+            live.new_pods = ()
+        if live.unplaced is not None and not live.is_unplaced(live.unplaced.pod):
+            live.unplaced = None
         pods = list(live.pods.values())
         live.duplicates = live.duplicates.updated(pods)
-        blocked = None if live.waits is None else live.waits.status
-        state = observed(live.reportable_job, pods, live.lost or 0, blocked, live.starts, live.duplicates)
+        state = observed(live.reportable_job, pods, live.lost or 0, live.blocked_reason, live.starts, live.duplicates)
         state = live.with_cause_of_timeout(state)
         if before is not None and before.phase in FINAL:
             state = msgspec.structs.replace(state, phase=before.phase, reason=before.reason, detail=before.detail)

@@ -21,12 +21,14 @@ from slimjobs.eventlog.events.runs import RunId
 class Ownership(NamedTuple):
     """The observer's cluster and installation. Without a `cluster`, every object is kept whole.
 
-    `has_finished` tells whether the end of a run is in the log.
+    `has_finished` tells whether the end of a run is in the log. `chosen_pod` gives the uid of the pod that the log
+    lets a run start. That is empty before the first choice, and None if the run is not active.
     """
 
     cluster: str = ""
     installation: str = ""
     has_finished: Callable[[RunId], bool] = lambda _: False
+    chosen_pod: Callable[[RunId], str | None] = lambda _: None
 
     def job(self, job: JobObject) -> JobSummary | None:
         """Reduce a Job that has changed."""
@@ -56,6 +58,10 @@ class Ownership(NamedTuple):
         if summary is not None and summary.result is not None and self.has_finished(summary.owner.run):
             summary = msgspec.structs.replace(summary, result=None)
         return None if summary is None or (summary.terminated and self._is_foreign(summary.owner)) else summary
+
+    def has_not_chosen(self, pod: PodSummary) -> bool:
+        """Whether this pod belongs to one of our active runs, and is not the one that may start."""
+        return not self._is_foreign(pod.owner) and self.chosen_pod(pod.owner.run) not in (None, pod.uid)
 
     def _is_foreign(self, owner: Owner) -> bool:
         return self.cluster not in ("", owner.cluster)

@@ -160,7 +160,14 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
         is_set_up=any(each.state.running or each.state.terminated for each in containers)
         or any(each.type == "PodReadyToStartContainers" and each.status == "True" for each in pod.status.conditions),
         awaits_other_scheduler=not pod.spec.node_name and pod.spec.scheduler_name != objects.DEFAULT_SCHEDULER,
+        waits_unexplained=_waits_unexplained(pod),
     )
+
+
+def _waits_unexplained(pod: objects.PodObject) -> bool:
+    if pod.spec.node_name or pod.metadata.deletion_timestamp is not None:
+        return False
+    return all(each.reason == "SchedulingGated" for each in pod.status.conditions if each.type == "PodScheduled")
 
 
 # With `FinishesOnStop`, the verdict ignores a deletion. That is right for an eviction, but a deletion without a cause

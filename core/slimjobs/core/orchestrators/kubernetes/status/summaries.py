@@ -109,6 +109,8 @@ class PodSummary(msgspec.Struct, frozen=True):
     """It is known to have its volumes and its sandbox."""
     awaits_other_scheduler: bool = False
     """It has no machine yet, and names a scheduler that may not exist. Nothing would report that."""
+    waits_unexplained: bool = False
+    """It waits for a machine, and no scheduler has said why in its status."""
 
     @property
     def has_finished(self) -> bool:

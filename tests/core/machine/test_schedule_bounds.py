@@ -6,6 +6,7 @@ from slimjobs.core.audit.schedules import ScheduleAudit
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import Invalid
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.node.backups.document import document, head_of, read, read_head
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleSkipped
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
@@ -54,6 +55,13 @@ def test_schedule_is_due_from_its_first_to_its_last_day():
     assert audited(scene) == [(nine_on(17), 1, "Fired"), (nine_on(18), 1, "Fired")]
     assert scene.state.schedules.by_id[ACME].next_due == NEVER
     assert scene.entries() == ()
+
+
+def test_schedule_fires_between_bounds_that_only_some_pythons_parse():
+    scene = Scene()
+    subscribe(scene, report(not_before="2023-11-17T00:00+01:60", not_after="2023-11-18T24:00Z"))
+    live(scene, 7)
+    assert times_with_a_run(scene) == [nine_on(17), nine_on(18)]
 
 
 def test_outage_skips_only_times_within_the_bounds():
@@ -237,3 +245,11 @@ def test_alert_that_an_earlier_end_closes_says_so_and_how_to_run_the_time_after_
     [ended] = message.data["Ended"]
     assert "no longer due, by NotBefore or NotAfter" in ended["Text"]
     assert ended["Remedy"].startswith("undo that change, then: slimjobs schedule run dump/")
+
+
+def test_backup_with_bounds_that_only_some_pythons_parse_is_read_with_their_times():
+    stored = report(not_before="2030-03-01T08:00+01:60", not_after="2030-03-31T24:00Z")
+    backup = Backup("c1", 77, 0, (BackupSchedule(ACME, "report", stored, next_due=NINE),))
+    [restored] = read(read_head(document(head_of(backup)))).schedules
+    assert restored.plan.not_before == "2030-03-01T08:00:00+02:00"
+    assert restored.plan.not_after == "2030-04-01T00:00:00Z"

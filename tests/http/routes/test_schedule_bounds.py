@@ -194,3 +194,17 @@ async def test_passed_over_time_is_no_longer_returned_after_the_next_run(clients
     clock.wall_ms = ms("2400-02-11T08:00+01:00")
     fired = await until(clients.read, PATH, lambda response: response.json["LastExecutionTimestamp"] > 0)
     assert "PassedOver" not in fired.json
+
+
+async def test_hour_24_is_stored_as_the_start_of_the_next_day(clients):
+    await send(clients.admin, "PUT", PATH, DAILY | {"NotAfter": "2400-03-31T24:00:00Z"})
+    [added] = (await clients.admin.get("/changes?kind=Schedule")).json
+    assert {"Field": "NotAfter", "From": None, "To": "2400-04-01T00:00:00Z"} in added["Fields"]
+
+
+async def test_offset_that_an_earlier_release_has_stored_is_shown_so_that_clients_can_parse_it(clients, monkeypatch):
+    monkeypatch.setattr("slimjobs.core.configuration.cron.bounds.normalize_bound", lambda text: text)
+    await send(clients.admin, "PUT", PATH, DAILY | {"NotAfter": "2400-03-31T08:00+01:60"})
+    [added] = (await clients.admin.get("/changes?kind=Schedule")).json
+    assert {"Field": "NotAfter", "From": None, "To": "2400-03-31T08:00+01:60"} in added["Fields"]
+    assert (await clients.admin.get(PATH)).json["NotAfter"] == "2400-03-31T08:00:00+02:00"

@@ -1,12 +1,15 @@
 """The start and end of a timetable, against the instants of the same timetable without them."""
 
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta, timezone
 from zoneinfo import ZoneInfo
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
-from slimjobs.core.configuration.cron.bounds import bound_complaint, normalize_bound
+from slimjobs.core.configuration.cron.bounds import bound_complaint, normalize_bound, start_ms
+from slimjobs.eventlog.utc import EPOCH
 
 DAY_MS = 86_400_000
 
@@ -107,3 +110,40 @@ def test_instant_of_each_day_is_the_one_that_the_search_finds(expression, zone):
     days = (date(2026, 1, 1) + timedelta(days=number) for number in range(365))
     found = [instant for day in days if (instant := timetable.instant_on(day)) is not None]
     assert found == list(timetable.upto(0, 1 << 50))
+
+
+@pytest.mark.parametrize(
+    ("stored", "usual"),
+    [
+        ("2030-03-31T08:00+01:60", "2030-03-31T08:00:00+02:00"),
+        ("2030-03-31 08:00:01.5-0199", "2030-03-31T08:00:01.500000-02:39"),
+        ("2030-03-31T24:00:00Z", "2030-04-01T00:00:00Z"),
+        ("2030-12-31t24:00:00.0000009-05", "2031-01-01T00:00:00-05:00"),
+    ],
+)
+def test_overflow_that_a_release_has_stored_keeps_its_time_and_is_not_stored_again(stored, usual):
+    assert bound_complaint(stored) is None
+    assert start_ms(stored, UTC) == ms(usual)
+    assert normalize_bound(stored) == usual
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "2030-03-31T24:01Z",
+        "2030-03-31T24:00:00.001Z",
+        "2030-02-29T24:00Z",
+        "9999-12-31T24:00Z",
+        "2030-03-31T08:00+23:60",
+        "2030-03-31T23:59:60Z",
+    ],
+)
+def test_other_overflows_are_refused(text):
+    assert "does not exist" in bound_complaint(normalize_bound(text))
+
+
+@given(st.datetimes(EPOCH.replace(tzinfo=None)), st.integers(-1439, 1439))
+def test_usual_time_stays_as_written_and_means_what_it_says(local, offset_minutes):
+    moment = local.replace(tzinfo=timezone(timedelta(minutes=offset_minutes)))
+    assert normalize_bound(moment.isoformat()) == moment.isoformat()
+    assert start_ms(moment.isoformat(), UTC) == (moment - EPOCH) // timedelta(milliseconds=1)

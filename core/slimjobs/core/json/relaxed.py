@@ -13,13 +13,16 @@ import re
 from array import array
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from itertools import count
 from typing import ClassVar, Final
 
 import msgspec
 
 from slimjobs.core.json import credentials, tree
 from slimjobs.core.json.comments import without_comments, without_trailing_commas
+from slimjobs.core.json.nesting import cut_where_too_deep
 from slimjobs.core.json.offsets import Offsets, OffsetTable
+from slimjobs.core.json.sizes import count_contents, values_by_step
 from slimjobs.core.json.syntax_errors import explain
 from slimjobs.core.text_encoding import EncodingError, to_utf8
 from slimjobs.core.visible_text import visible
@@ -28,6 +31,12 @@ MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
 MAX_DEPTH: Final = 64  # a pod template nests about fifteen deep
 MAX_PROBLEMS: Final = 100  # further ones are only counted
 VALUES_PER_STEP: Final = 500
+OBJECTS_PER_STEP: Final = 100
+
+_BUILT_VALUE_BYTES: Final = 150
+"""The most that `json` takes for a key or a value, beyond its characters. Numbers and arrays come closest."""
+_TABLE_ENTRY_BYTES: Final = 90
+"""The most that a member or an item takes in a step that copies the lists and dictionaries which have it."""
 
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 _UNPAIRED_SURROGATE: Final = r"(?i)\\ud[89ab]..(?!\\ud[c-f])|(?<!\\ud[89ab]..)\\ud[c-f].."
@@ -52,13 +61,14 @@ class ConfigurationProblem(msgspec.Struct, frozen=True):
 class RelaxedDocument(tree.JsonDocument):
     """A parsed text, or parsed bytes (see `text_encoding`), and its errors.
 
-    `on_step` is called after every `VALUES_PER_STEP` values, parsed or read. Nothing else raises.
+    `on_step` is called after every `VALUES_PER_STEP` values, parsed or read, and `OBJECTS_PER_STEP` objects that `json`
+    has built. It gets the bytes that the next step may need beyond those of that many values. Nothing else raises.
     """
 
     is_body = False
     max_characters: ClassVar[int] = MAX_CHARACTERS
 
-    def __init__(self, source: str | bytes, on_step: Callable[[], None] = lambda: None) -> None:
+    def __init__(self, source: str | bytes, on_step: Callable[[int], None] = lambda _: None) -> None:
         self.values = 0
         self._on_step = on_step
         text = error = ""
@@ -89,22 +99,23 @@ class RelaxedDocument(tree.JsonDocument):
 
     def _parse(self, text: str) -> tuple[tree.JsonValue, Offsets]:
         text = " " + text[1:] if text.startswith("\ufeff") else text  # a variable may have kept its file's mark
-        plain = without_trailing_commas(without_comments(text.encode())).decode()
-        locator = _Locator(self)
+        encoded = cut_where_too_deep(without_trailing_commas(without_comments(text.encode())))
+        table_bytes = _TABLE_ENTRY_BYTES * count_contents(encoded).commas
+        steps = values_by_step(encoded, OBJECTS_PER_STEP)
+        plain = encoded.decode()
+        del encoded
+        locator = _Locator(self, table_bytes)
         try:
-            value = _decode(plain)
+            value = _decode(plain, lambda: self._on_step(table_bytes + _BUILT_VALUE_BYTES * next(steps, 0)))
         except json.JSONDecodeError as error:
-            locator.scan(plain[: error.pos])
+            locator.scan(plain[: error.pos])  # if the text was cut, this stops at MAX_DEPTH
             raise locator.stop(error.pos, "not JSON: " + "".join(explain(error.msg, text, error.pos))) from None
-        except RecursionError:
-            locator.scan(plain)  # stops at MAX_DEPTH
-            raise
         return value, locator.scan(plain)
 
-    def count_value(self) -> None:
+    def count_value(self, table_bytes: int = 0) -> None:
         self.values += 1
         if not self.values % VALUES_PER_STEP:
-            self._on_step()
+            self._on_step(table_bytes)
 
     @property
     def root(self) -> tree.JsonLocation:
@@ -178,13 +189,22 @@ class StopParsing(Exception):
     """Parsing cannot continue. The error is already reported."""
 
 
-def _decode(text: str) -> tree.JsonValue:
-    """The values of strict JSON. Equal strings become one object, which makes a configuration a sixth smaller."""
+def _decode(text: str, before_step: Callable[[], None]) -> tree.JsonValue:
+    """The values of strict JSON. Equal strings become one object, which makes a configuration a sixth smaller.
+
+    `json` calls us at the end of each object, but not for each value. So its steps are counted in objects.
+    """
     strings: dict[str, str] = {}
+    objects = count(1)
 
     def members(pairs: list[tuple[str, tree.JsonValue]]) -> tree.JsonMembers:
-        return tree.JsonMembers((key, _shared(value, strings)) for key, value in pairs)
+        if next(objects) % OBJECTS_PER_STEP == 0:
+            before_step()
+        for index, (key, value) in enumerate(pairs):  # in place, since the object may be large
+            pairs[index] = key, _shared(value, strings)
+        return tree.JsonMembers(pairs)
 
+    before_step()
     number = tree.JsonNumber
     value: tree.JsonValue = json.loads(text, object_pairs_hook=members, parse_int=number, parse_float=number)
     return value
@@ -208,8 +228,9 @@ class _Container(msgspec.Struct):
 class _Locator:
     """Finds the offsets of keys and values, and reports what `json` accepts but we do not."""
 
-    def __init__(self, document: RelaxedDocument) -> None:
+    def __init__(self, document: RelaxedDocument, table_bytes: int) -> None:
         self.document = document
+        self.table_bytes = table_bytes
         self.open = [_Container(Offsets(), None)]  # the first holds the top-level value
 
     @property
@@ -244,7 +265,7 @@ class _Locator:
             self.document.report_at(self.path, at, f"the key is given twice: already in line {line}")
 
     def value(self, word: str, at: int, container: _Container) -> None:
-        self.document.count_value()
+        self.document.count_value(self.table_bytes)
         if not isinstance(container.step, str):
             container.children.append(Offsets())
         container.children[-1].value = at

@@ -3,9 +3,12 @@
 import gc
 import json
 import tracemalloc
+from itertools import pairwise
+from typing import NamedTuple
 
 import pytest
 
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.yaml_document import YamlDocument
 from slimjobs.core.node.configuration import task
@@ -65,3 +68,60 @@ def test_parsed_text_takes_little_memory_for_each_value(parse):
         tracemalloc.stop()
     assert (document.problems, document.values) == ([], 200 * 7 + 3)
     assert size / document.values < 130
+
+
+class Step(NamedTuple):
+    used: int
+    peak_before: int
+    reserved: int
+
+
+def steps_of_parsing(value):
+    """The memory at each reservation for this value's JSON. The last one is for reading the parsed values."""
+    text = ConfigurationText(json.dumps(value, separators=(",", ":"), ensure_ascii=False).encode())
+    steps = []
+
+    def reserve(name, size):
+        steps.append(Step(*tracemalloc.get_traced_memory(), size))
+        tracemalloc.reset_peak()
+
+    tracemalloc.start()
+    try:
+        document = text.parse(reserve)
+    finally:
+        tracemalloc.stop()
+    assert document.problems == []
+    return steps
+
+
+NAMES = [f"{each:x}" for each in range(21_850)]  # a dictionary doubles just before it has this many keys
+DENSE = {
+    "strings": lambda: {"a": NAMES},
+    "numbers": lambda: [10] * len(NAMES),
+    "arrays": lambda: [[[10]]] * len(NAMES),
+    "objects": lambda: [{}] * len(NAMES),
+    "wide strings": lambda: {"a": [f"{name}😀" for name in NAMES]},
+    "keys of strings": lambda: {name: f"{name}." for name in NAMES},
+    "keys of numbers": lambda: dict.fromkeys(NAMES, 10),
+    "keys of objects": lambda: {name: {} for name in NAMES},
+    "strings between objects": lambda: {"a": [each for name in NAMES for each in (name, {})]},
+    "keys between objects": lambda: {name: f"{name}." if at % 20 else {} for at, name in enumerate(NAMES)},
+    "numbers after objects": lambda: [{}] * 1000 + [10] * len(NAMES),
+}
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("shape", DENSE)
+def test_no_step_of_the_parser_takes_more_than_it_has_reserved(shape):
+    for step, following in pairwise(steps_of_parsing(DENSE[shape]())):
+        assert following.peak_before - step.used <= step.reserved
+
+
+@pytest.mark.slow
+def test_parsing_small_jobs_needs_less_free_memory_than_reading_them():
+    def job(number):
+        variables = [{"name": f"V{each}", "value": f"value-{number}-{each}"} for each in range(5)]
+        return {"Command": ["/bin/true", f"--customer={number}"], "Environments": variables}
+
+    *parsing, reading = steps_of_parsing({"Configurations": {f"job-{number}": job(number) for number in range(2000)}})
+    assert max(step.used + step.reserved for step in parsing) < reading.used + reading.reserved

@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.json.memory_cost import Shape, cost, widening
 from slimjobs.core.json.relaxed import VALUES_PER_STEP, RelaxedDocument
-from slimjobs.core.json.sizes import count_contents
 
 _YAML_SUFFIXES: Final = (".yaml", ".yml")
 _YAML_SECTION: Final = r"(?im)^(Configurations|Schedules|Dependencies|Webhooks|Pools):"
@@ -40,14 +39,12 @@ class ConfigurationText(NamedTuple):
         text = Shape(len(encoded), widening(encoded))
         to_parse = text._replace(size=text.size + lines)  # the parser keeps a few bytes for each line
         reserve(self.name, STEP_BYTES + cost(to_parse))
-        # `json` builds all values in one call. Counting them makes copies of the text, so that was reserved first.
-        reserve(self.name, STEP_BYTES + cost(to_parse._replace(values=count_contents(encoded).values)))
-        document = self._parse(lambda: reserve(self.name, STEP_BYTES + text.decoded))
+        document = self._parse(lambda size: reserve(self.name, STEP_BYTES + text.decoded + size))
         aliases = max(document.size - len(encoded), 0)
         reserve(self.name, cost(Shape(aliases)) + cost(Shape(0, values=document.values)))
         return document
 
-    def _parse(self, on_step: Callable[[], None]) -> RelaxedDocument:
+    def _parse(self, on_step: Callable[[int], None]) -> RelaxedDocument:
         """Parse the text as JSON, and as YAML if that fails and YAML is allowed.
 
         If both fail, the errors are those of JSON when the text begins like JSON, and otherwise those of YAML.

@@ -25,7 +25,10 @@ from slimjobs.core.audit.archive.parts import (
 )
 from slimjobs.core.audit.archive.proofs import verify_proof
 from slimjobs.core.audit.archive.verification import verify_archive
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.notifications import NotificationDelivered
+from slimjobs.eventlog.events.runs import RunEnqueued, run_id_text
+from slimjobs.eventlog.events.schedules import FailureUnlisted, WorkOutcome
 from tests.core.audit.archive.support.archives import (
     KEY,
     MemoryLog,
@@ -213,6 +216,39 @@ def test_proof_has_only_its_run():
         verify_proof(proof_file(), generate_key().verifiers, "proof")
     with pytest.raises(ArchiveError, match="has no run"):
         prove(MemoryStore(original()), run_id_text(run_id(99)))
+
+
+def proof_after(event, *others):
+    """The proof of the run 0, in an archive of the runs 0 and 1 that ends with these events."""
+    store, log = MemoryStore(), MemoryLog().add_runs(2)
+    log.add(event, *others)
+    archive(store, log)
+    content = msgspec.json.encode(prove(store, run_id_text(run_id(0))))
+    verify_proof(content, KEY.verifiers, "proof")
+    return content.decode()
+
+
+@pytest.mark.parametrize("outcome", [WorkOutcome.MERGED, WorkOutcome.DONE])
+def test_proof_does_not_name_the_run_that_shares_its_work(outcome):
+    other = run_id_text(run_id(1))
+    assert other not in proof_after(FailureUnlisted(run_id(0), outcome, "fib", other))
+
+
+def test_proof_does_not_name_the_run_that_received_its_notification():
+    delivered = NotificationDelivered(run_id(0), "fib", run_id(2), "mail", NotifyOutcome.FAILED)
+    assert run_id_text(run_id(2)) not in proof_after(delivered, RunEnqueued(run_id(2), "mail", 1))
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        FailureUnlisted(run_id(0), WorkOutcome.GIVEN_UP, "fib"),
+        FailureUnlisted(run_id(0), WorkOutcome.DONE, "fib", run_id_text(run_id(0))),
+        NotificationDelivered(run_id(0), "fib", run_id(2), "slack", NotifyOutcome.FAILED),
+    ],
+)
+def test_proof_has_such_an_event_if_it_names_no_other_run(event):
+    assert type(event).__name__ in proof_after(event)
 
 
 @pytest.mark.parametrize("key", [b'"line":', b'"run":'])

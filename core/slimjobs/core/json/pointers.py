@@ -13,6 +13,8 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.json.nesting import decode_json
+
 MAX_POINTER_CHARACTERS: Final = 256
 
 _POINTER: Final = re.compile(r"(/([^~/]|~[01])*)+")
@@ -40,11 +42,9 @@ def select(document: bytes | bytearray, pointers: Collection[str]) -> dict[str, 
     if _SURROGATE.search(document):
         document = _replace_lone_surrogates(document)
     try:
-        return dict(_select(msgspec.json.decode(document, type=msgspec.Raw), "", pointers))
+        return dict(_select(decode_json(document, msgspec.Raw), "", pointers))
     except msgspec.DecodeError as error:
         raise ValueError(str(error)) from None
-    except RecursionError:
-        raise ValueError("it is nested too deeply") from None
 
 
 def _replace_lone_surrogates(document: bytes | bytearray) -> bytearray:

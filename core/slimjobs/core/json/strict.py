@@ -11,6 +11,7 @@ from typing import Final, NoReturn
 
 from slimjobs.core.json import tree
 from slimjobs.core.json.comments import without_comments, without_trailing_commas
+from slimjobs.core.json.nesting import NestedTooDeeply, check_nesting
 from slimjobs.core.json.sizes import MAX_ERROR_BYTES, count_contents, error_bytes
 from slimjobs.core.json.syntax_errors import explain
 from slimjobs.core.text_encoding import EncodingError, to_utf8
@@ -61,12 +62,14 @@ class BodyDocument(tree.JsonDocument):
 def parse_body(body: bytes) -> tree.JsonValue:
     """Parse a body. Raises JsonSyntaxError."""
     body = utf8_body(body)
-    with suppress(json.JSONDecodeError):
+    with suppress(json.JSONDecodeError, NestedTooDeeply):  # the brackets may be in a comment
         return _parse_strictly(body)
     try:
         return _parse_strictly(without_trailing_commas(without_comments(body)))
     except json.JSONDecodeError as error:
         raise JsonSyntaxError(_describe(error.msg, body.decode(), error.pos)) from None
+    except NestedTooDeeply as error:
+        raise JsonSyntaxError(str(error)) from None
 
 
 def utf8_body(body: bytes) -> bytes:
@@ -84,10 +87,8 @@ def _parse_strictly(body: bytes) -> tree.JsonValue:
         raise JsonSyntaxError(f"not UTF-8 (at byte {error.start})") from None
     if body.count(b",") >= MAX_VALUES and count_contents(body).commas >= MAX_VALUES:
         raise JsonSyntaxError(f"it has more than {MAX_VALUES} values")
-    try:
-        value: tree.JsonValue = _DECODER.decode(text)
-    except RecursionError:
-        raise JsonSyntaxError("nested too deeply") from None
+    check_nesting(body)
+    value: tree.JsonValue = _DECODER.decode(text)
     return value
 
 

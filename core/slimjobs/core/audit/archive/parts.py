@@ -24,6 +24,7 @@ from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError, Arc
 from slimjobs.core.audit.archive.keys import OpenedNote, VerifierKey, from_base64, open_note, to_base64
 from slimjobs.core.audit.archive.merkle import MerkleTree, leaf_hash
 from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, ArchiveStore
+from slimjobs.core.json.nesting import check_nesting, decode_json
 
 ARCHIVE_FORMAT: Final = 1
 
@@ -93,6 +94,7 @@ def metadata_line(line: bytes) -> MetadataLine | None:
     if line.startswith(_RECORD_START):
         return None
     try:
+        check_nesting(line)
         parsed: MetadataLine = msgspec.json.decode(line, type=MetadataLine)
     except msgspec.DecodeError as error:
         raise ArchiveMismatch(f"a line cannot be read ({error}); a newer version may have written it") from None
@@ -113,7 +115,7 @@ def time_of(line: bytes) -> int:
 
 def _record_line(line: bytes) -> _RecordLine:
     try:
-        return msgspec.json.decode(line, type=_RecordLine)
+        return decode_json(line, _RecordLine)
     except msgspec.DecodeError as error:
         raise ArchiveAltered(f"a line has no index or time: {error}") from None
 
@@ -214,7 +216,7 @@ def read_manifest(store: ArchiveStore, number: int, keys: Sequence[VerifierKey] 
     name = part_name(MANIFESTS, number)
     note = open_note(read_required(store, name), keys, name)
     try:
-        manifest = msgspec.json.decode(note.text.removeprefix(_MANIFEST_TITLE), type=PartManifest)
+        manifest = decode_json(note.text.removeprefix(_MANIFEST_TITLE).encode(), PartManifest)
     except msgspec.DecodeError:
         raise ArchiveAltered(f"{name} is not a manifest") from None
     if len(note.signatures) > 1:

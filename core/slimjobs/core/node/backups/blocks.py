@@ -83,7 +83,7 @@ class Block(NamedTuple):
         """The payload as a value. Raises `BrokenBackup`."""
         try:
             return msgspec.msgpack.decode(self.payload, type=kind)
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise BrokenBackup(f"its block {self.kind.name} cannot be decoded: {error}") from None
 
 

@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.json.nesting import decode_json
 from slimjobs.core.json.tree import printable
 from slimjobs.core.node.backups import memory_pack
 from slimjobs.core.node.backups.document import (
@@ -77,8 +78,8 @@ def convert(content: bytes, now_ms: int) -> ConvertedBackup:
     if len(content) > MAX_BYTES:
         raise UnusableBackup(f"a backup of SlimFaas may have at most {MAX_BYTES >> 20} MiB; split it")
     try:
-        hashsets = msgspec.json.decode(content, type=_File).hashsets
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+        hashsets = decode_json(content, _File).hashsets
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise UnusableBackup(f"it is not a valid backup of SlimFaas: {error}") from None
     schedules: list[msgspec.Raw] = []
     errors: list[str] = []

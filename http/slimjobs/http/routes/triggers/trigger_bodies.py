@@ -19,6 +19,7 @@ from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.decide.runs.group_items import MAX_ITEMS
 from slimjobs.core.json.comments import without_comments
+from slimjobs.core.json.nesting import decode_json
 from slimjobs.core.json.strict import JOINED_LINES, BodyDocument, JsonSyntaxError, parse_body
 from slimjobs.core.json.tree import JsonLocation, JsonValue, printable
 from slimjobs.eventlog.events.definitions import Overrides
@@ -145,8 +146,8 @@ def _has_cr_line_ends(body: bytes) -> bool:
     if b"\n" in body or not _CR_BETWEEN_OBJECTS.search(body):
         return False
     try:
-        msgspec.json.decode(body, type=msgspec.Raw)
-    except msgspec.DecodeError, RecursionError:
+        decode_json(body, msgspec.Raw)
+    except msgspec.DecodeError:
         return True
     return False
 

@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.audit.archive.errors import ArchiveMismatch
+from slimjobs.core.json.nesting import decode_json
 
 ENTRY_BYTES: Final = 9
 MAX_KEY: Final = 2**32 - 1
@@ -91,13 +92,10 @@ class LineKeys(msgspec.Struct, gc=False):
         return _SUBJECTS.get(self.type, "").format(self)
 
 
-_decode_keys: Final = msgspec.json.Decoder(LineKeys).decode
-
-
 def keys_of(lines: Iterable[bytes]) -> list[LineKeys]:
     """Raises `ArchiveMismatch`."""
     try:
-        return list(map(_decode_keys, lines))
+        return [decode_json(line, LineKeys) for line in lines]
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise ArchiveMismatch(f"a line cannot be read ({error}); a newer version may have written it") from None
 

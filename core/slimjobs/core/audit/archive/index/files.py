@@ -22,6 +22,7 @@ import msgspec
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError, ArchiveMismatch, ArchiveUnavailable
 from slimjobs.core.audit.archive.keys import SigningKey, VerifierKey, open_note
 from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, ArchiveStore, open_store
+from slimjobs.core.json.nesting import decode_json
 from slimjobs.eventlog.events.archives import is_archive_id
 
 INDEX_FORMAT: Final = 1
@@ -73,7 +74,7 @@ class ObjectStore(Protocol):
 def decode_object[T](content: bytes | str, kind: type[T]) -> T:
     """Decode JSON of the index. Raises `ArchiveAltered`."""
     try:
-        return msgspec.json.decode(content, type=kind)
+        return decode_json(content.encode() if isinstance(content, str) else content, kind)
     except msgspec.DecodeError as error:
         raise ArchiveAltered(f"the index has a file that no archiver wrote: {error}") from None
 

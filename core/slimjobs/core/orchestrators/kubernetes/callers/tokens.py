@@ -18,6 +18,7 @@ import msgspec
 import structlog
 import trio
 
+from slimjobs.core.json.nesting import decode_json
 from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, ApiError, NoResponse, api_error
 from slimjobs.core.orchestrators.kubernetes.api_server.rights import is_allowed
 from slimjobs.core.rate_limit import KeyedRateLimiter, RateLimiter
@@ -90,7 +91,6 @@ class TokenReview(msgspec.Struct, frozen=True):
     status: ReviewStatus = ReviewStatus()
 
 
-_CLAIMS: Final = msgspec.json.Decoder(Claims)
 _REVIEWS: Final = msgspec.json.Decoder(TokenReview)
 
 
@@ -101,8 +101,8 @@ def claims_of(token: str) -> Claims:
     if b"+" in payload or b"/" in payload:  # not in base64url (RFC 7515); Python 3.15 warns of them
         return Claims()
     try:
-        return _CLAIMS.decode(urlsafe_b64decode(payload + b"=" * (-len(payload) % 4)))
-    except ValueError, RecursionError, msgspec.MsgspecError:
+        return decode_json(urlsafe_b64decode(payload + b"=" * (-len(payload) % 4)), Claims)
+    except ValueError, msgspec.MsgspecError:
         return Claims()
 
 

@@ -29,6 +29,7 @@ from slimjobs.core.configuration.fields.job_template import TRACKING_LABELS, met
 from slimjobs.core.configuration.names import job_name_error
 from slimjobs.core.configuration.readers import MAX_INTEGER
 from slimjobs.core.configuration.severity import strict_warning
+from slimjobs.core.json.nesting import decode_json
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import printable
 from slimjobs.core.orchestrators.kubernetes.annotations import is_true, parse_boolean, parse_integer, parse_list
@@ -295,8 +296,8 @@ def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
     if not (text := text.strip()) and field.key in ("Visibility", "NumberParallelJob"):
         return None  # SlimFaas uses their defaults
     if text.startswith("{"):
-        with suppress(msgspec.DecodeError, RecursionError):
-            return msgspec.json.decode(text)
+        with suppress(msgspec.DecodeError):
+            return decode_json(text.encode(), object)
     if get_origin(field.type) is tuple and field.key != "Parameters":
         return parse_list(text)
     if field.type is int and (number := parse_integer(text)) is not None:

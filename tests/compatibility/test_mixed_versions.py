@@ -11,6 +11,7 @@ from itertools import pairwise
 
 import pytest
 
+from slimjobs.core.version import VERSION
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.mixed_versions.load import TIMEOUT_SECONDS
 from tests.compatibility.mixed_versions.upgrade import inspect_log, upgrade_from
@@ -51,6 +52,12 @@ def upgrade(tmp_path, old):
         for process in (*upgrade.cluster, upgrade.cluster.runner):
             process.kill()
             sys.stdout.write(f"--- {process.name}\n{process.output[-7500:]}")
+
+
+def assert_has_active_and_queued_runs(upgrade):
+    node = upgrade.cluster.started[0]
+    rows = upgrade.cluster.request("GET", "/job/blocked", via=node).body
+    assert sorted(row["Status"] for row in rows) == ["Queued", "Queued", "Running"]
 
 
 def run_mixed_phase(upgrade, release, old, new):
@@ -122,6 +129,8 @@ def stop_and_audit(upgrade):
 def test_rolling_upgrade_and_rollback_lose_nothing(upgrade, release, old, tmp_path):
     a, b, c = upgrade.cluster
     founding_levels = [event["Level"] for event in upgrade.events_of_type("LevelRaised")]
+    assert {member["Version"] for member in upgrade.status()["Members"]} == {release.version}
+    assert_has_active_and_queued_runs(upgrade)
     run_mixed_phase(upgrade, release, old, CURRENT)
 
     # A node that was rolled back leads from a directory that the new code wrote.
@@ -157,14 +166,10 @@ def test_rolling_upgrade_and_rollback_lose_nothing(upgrade, release, old, tmp_pa
     upgrade.lead(c)
     upgrade.verify_history()
 
+    assert {member["Version"] for member in upgrade.status()["Members"]} == {VERSION}
+    assert_has_active_and_queued_runs(upgrade)
     stop_and_audit(upgrade)
     assert [event["Level"] for event in upgrade.events_of_type("LevelRaised")] == [*founding_levels, new_level]
-
-
-def assert_has_active_and_queued_runs(upgrade):
-    node = upgrade.cluster.started[0]
-    rows = upgrade.cluster.request("GET", "/job/blocked", via=node).body
-    assert sorted(row["Status"] for row in rows) == ["Queued", "Queued", "Running"]
 
 
 @pytest.mark.parametrize("release", OLDER_CODE, ids=str)

@@ -49,17 +49,6 @@ def test_unknown_route_or_parameter_means_that_the_server_is_too_old(client, met
     assert str(raised.value).startswith(f"the server at {client.url} is too old to know {unknown}")
 
 
-def test_filter_by_day_is_refused_instead_of_ignored(client):
-    waiting = client.trigger("greet", not_before=timedelta(days=1))
-    ended = client.wait(client.trigger("greet"))
-    for command in ("list", "history", "retry --yes", "cancel --yes", "delete --yes"):
-        result = slimjobs(*command.split(), "greet", "--day", "2026-03-01", "--url", client.url)
-        assert result.returncode == 1
-        assert "too old to know the parameter 'day'" in result.stderr
-    assert client.get(waiting).status == "Queued"
-    assert not client.get(ended).retried
-
-
 def test_stream_with_an_unknown_parameter_means_the_same(client):
     with pytest.raises(ServerTooOld, match="the parameter 'colour'"):
         list(client.stream("/events?colour=red"))

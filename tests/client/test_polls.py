@@ -23,11 +23,9 @@ class RunBehindGateway:
     """Responds for one run as a node does: a poll ends at the first change, or at once if it knows an older state.
 
     `changes` has the status and the number of attempts from each time on. Every poll takes `delay` seconds to arrive.
-    A node that `is_older` ignores what a poll knows.
     """
 
-    def __init__(self, changes, delay=0, is_older=False):
-        self._is_older = is_older
+    def __init__(self, changes, delay=0):
         self._changes = changes
         self._delay = delay
 
@@ -45,7 +43,7 @@ class RunBehindGateway:
         changes_at = min((at for at in wakes if at > arrives_at), default=math.inf)
         responds_at = arrives_at if arrives_at >= max(self._changes) else min(changes_at, arrives_at + wait)
         known = re.search(r"x-slimfaas-known-state: (\w+)/(\d+)", head, re.IGNORECASE)
-        if known and not self._is_older and (known[1], int(known[2])) != self._at(arrives_at):
+        if known and (known[1], int(known[2])) != self._at(arrives_at):
             responds_at = arrives_at
         if responds_at - now >= GATEWAY_SECONDS:
             return [GATEWAY_SECONDS, response(504)]
@@ -135,13 +133,6 @@ async def test_status_that_changes_just_before_a_poll_is_reported_soon(client_fo
     reported_at = {}
     await client.wait(RUN, on_status=lambda run: reported_at.setdefault(run.status, trio.current_time()))
     assert reported_at["Pending"] <= changes_at + 0.5
-
-
-async def test_older_node_shows_such_a_start_at_the_end_of_the_poll(client_for, clock):
-    client, _ = await client_for({0: ("Queued", 0), 0.5: ("Running", 1), 99: ("Succeeded", 1)}, delay=1, is_older=True)
-    async with aclosing(client.follow_logs(RUN)) as output:
-        await anext(output)
-    assert trio.current_time() == 11
 
 
 def event(number):

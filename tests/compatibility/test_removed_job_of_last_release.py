@@ -1,20 +1,20 @@
-"""The last release has stored that `payroll` was removed, and has let its schedule start `Default`. That ends."""
+"""A release has stored that `payroll` was removed. Its schedule starts nothing, though 0.10.0 let it run `Default`."""
 
 import pytest
 
 from tests.compatibility.public_surface import clock_after, open_archive
-from tests.compatibility.releases import LAST_RELEASE, Archive
+from tests.compatibility.releases import RELEASE_OF, Archive
+from tests.support.builds import ELEVENTH_CODE, TENTH_CODE
 
 pytestmark = pytest.mark.slow
 
 SCHEDULE = "/job-schedules/payroll/monthly"
 
 
-@pytest.mark.parametrize("hold_level", ["false", "true"])
-def test_schedule_of_the_removed_job_is_reported_and_starts_nothing(hold_level, tmp_path):
-    archive = Archive(LAST_RELEASE, "stopped.tar.gz")
-    settings = {"SlimData__HoldEventLevel": hold_level, **clock_after(archive)}
-    with open_archive(archive, archive.unpack(tmp_path), **settings) as cluster:
+@pytest.mark.parametrize("code", [TENTH_CODE, ELEVENTH_CODE], ids=str)
+def test_schedule_of_the_removed_job_is_reported_and_starts_nothing(code, tmp_path):
+    archive = Archive(RELEASE_OF[code], "stopped.tar.gz")
+    with open_archive(archive, archive.unpack(tmp_path), **clock_after(archive)) as cluster:
 
         def is_reported():
             return "The job 'payroll' was removed" in cluster.request("GET", "/attention").text

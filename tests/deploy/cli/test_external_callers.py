@@ -112,11 +112,6 @@ def test_monitor_without_a_role_gets_a_fault(served, command):
     assert Client(served.url, token=READER).attention() == []
 
 
-def test_status_gives_no_all_clear_although_an_older_node_lists_no_fault(command, monkeypatch):
-    monkeypatch.setattr(Client, "attention", lambda *_, **__: [])
-    assert command("status", 1).out == ""
-
-
 def test_empty_result_names_the_limit_of_a_role(command, monkeypatch):
     for token, note in ((PARTIAL, "were searched: op*"), (STARTER, "only its own runs")):
         monkeypatch.setenv("SLIMJOBS_TOKEN", token)

@@ -12,7 +12,6 @@ import pytest
 
 from slimjobs.client import RequestRefused
 from slimjobs.deploy.cli import main
-from tests.support.builds import LAST_CODE, extract_release
 from tests.support.nodes import node
 from tests.support.ports import free_port
 
@@ -174,21 +173,6 @@ def test_role_is_offered_only_what_it_may_see(served, shell, suggested, monkeypa
     own = shell("slimjobs run --wait fine").out.split()[0]
     assert suggested("slimjobs wait fine") == [f"slimjobs wait {own}"]
     assert "the ids cannot be looked up" in shell("slimjobs schedule pause fine", 2).err
-
-
-def test_older_node_gets_commands_that_work(tmp_path, shell, suggested, monkeypatch):
-    build = extract_release(tmp_path / "release", release=LAST_CODE)
-    with node(tmp_path / "data", {"older": FAILING}, build=build) as older:
-        monkeypatch.setenv("SLIMJOBS_URL", older.ready().url)
-        run_id = older.trigger("older")
-        older.until_status("older", run_id, "Failed")
-        (command,) = suggested("slimjobs delete older")
-        assert command == f"slimjobs delete older/{run_id}"
-        assert suggested("slimjobs retry older") == [f"slimjobs retry older/{run_id}"]
-        shell(command)
-        schedule = shell(f"slimjobs schedule add older '{NEVER}'").out.strip()
-        with terminal():
-            assert shell("slimjobs schedule pause older").out == f"{schedule} is paused\n"
 
 
 def test_error_says_that_a_retry_would_repeat_a_success(served, shell):

@@ -180,20 +180,6 @@ def test_paused_job_is_not_the_next(page, service, path):
     assert_accessible(page)
 
 
-@pytest.mark.parametrize("view", ["", "#schedules", "#/sync"])
-def test_next_time_is_shown_if_an_older_node_names_no_paused_jobs(page, service, view):
-    def as_older_node(route):
-        body = route.fetch().json()
-        body.pop("PausedJobs", None)
-        route.fulfill(json=body)
-
-    service.client.set_schedule("sync", "acme", MINUTELY)
-    page.route(re.compile(r"/jobs/(overview|schedules)\?"), as_older_node)
-    visit_at_its_time(page, service, view)
-    expect(page.locator("td[data-label^=Next]").filter(has_text="in ")).to_have_count(1)
-    page.unroute_all(behavior="wait")
-
-
 def downloaded_changes(page):
     with page.expect_download() as download:
         press(page, "Download CSV")

@@ -219,7 +219,7 @@ class Operations(ClientBase):
         Raises `Conflict` for an unsuccessful run that already has a retry; its `problem` names the newest one in
         `RetriedAs`. With `skip_retried=False`, the work is repeated anyway.
         """
-        query = {"skipRetried": "true" if skip_retried else "false"}  # the default of older nodes is false
+        query = {"skipRetried": "true" if skip_retried else "false"}
         response = self._create(transport.with_query(f"/runs/{self._checked_id(run)}/retry", query), None, key)
         location = next(value for name, value in response.headers.items() if name.lower() == "location")
         return RunRef(*location.split("/")[-2:])

@@ -8,8 +8,6 @@ import pytest
 
 from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
-from tests.support.builds import LAST_CODE, extract_release
-from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
 
@@ -120,13 +118,6 @@ def test_service_normalizes_a_spaced_offset_from_every_source():
     assert [each["NotBefore"] for each in stored] == ["2030-03-11T08:00:00Z"] * 2
     assert [each["NotAfter"] for each in stored] == ["2030-03-12T09:00:00+01:00"] * 2
     assert len(preview["Instants"]) == 2
-
-
-def test_command_sends_a_bound_that_the_previous_release_reads(tmp_path):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=LAST_CODE)) as served:
-        arguments = "schedule", "set", "--json", "--not-after", "2400-03-11 08:00:00 UTC", "report/trial", "@daily"
-        done = slimjobs_in_process(*arguments, SLIMJOBS_URL=served.ready().url)
-    assert json.loads(done.stdout)["NotAfter"] == "2400-03-11T08:00:00Z"
 
 
 def test_terminal_is_told_each_value_that_set_has_changed(simulation, run, monkeypatch):

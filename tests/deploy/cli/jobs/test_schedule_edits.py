@@ -6,9 +6,7 @@ import pytest
 
 from slimjobs.client import NotFound
 from slimjobs.testing import Simulation
-from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
-from tests.support.builds import LAST_CODE, extract_release
-from tests.support.nodes import node
+from tests.deploy.cli.support.commands import in_process
 
 pytestmark = pytest.mark.slow
 
@@ -124,26 +122,3 @@ def test_client_changes_what_it_is_given_and_clears_with_none(simulation):
         client.edit_schedule("report", "typo", cron="@daily")
     with pytest.raises(TypeError, match="timezone"):
         client.edit_schedule("report", "acme", timezone="UTC")
-
-
-def assert_set_creates_but_never_replaces(served, cause):
-    def command(*words):
-        return slimjobs_in_process("schedule", "set", *words, SLIMJOBS_URL=served.url)
-
-    served.client.request("PUT", PATH, ACME)
-    refused = command("report/acme", "0 0 29 2 *")
-    assert refused.returncode != 0
-    assert cause in refused.stderr
-    assert "--replace" in refused.stderr
-    assert stored(served) == ACME
-    assert command("report/new", "0 0 29 2 *").returncode == 0
-    assert command("--replace", "report/acme", "0 0 29 2 *").returncode == 0
-    assert stored(served)["Args"] is None
-
-
-def test_set_does_not_replace_while_the_cluster_cannot_edit(tmp_path):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=LAST_CODE)) as old:
-        assert_set_creates_but_never_replaces(old.ready(), "too old")
-        old.client.remove_schedule("report", "new")
-    with node(tmp_path / "data", JOBS, SlimData__HoldEventLevel="true") as held:
-        assert_set_creates_but_never_replaces(held.ready(), "Event level 11 is required")

@@ -106,7 +106,7 @@ def _next_steps(source: HistorySource, run: JobRun, recorded: Row) -> list[str]:
 
 def _missing_item(source: HistorySource, run: JobRun) -> MissingItem | None:
     """The item whose last failed run this is."""
-    with suppress(ClientError):  # the caller may have no role, or the service be older
+    with suppress(ClientError):  # the caller may have no role
         if isinstance(source, RemoteHistory):
             return next(iter(source.client.missing(job=run.job, ids=[run.id])), None)
     return None

@@ -53,7 +53,6 @@ const removed = () => new ApiError(404, "Somebody has removed this schedule. Not
 
 /** @type {(error: ApiError) => never} */
 const explainRefusal = (error) => {
-  if (error.status === 405) throw new ApiError(405, "A node of an older release has responded. Nothing was saved.");
   throw error.status === 404 ? removed() : error;
 };
 

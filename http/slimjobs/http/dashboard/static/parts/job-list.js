@@ -315,7 +315,7 @@ function emptyNote(jobs) {
 export function jobsCard({ overview, axis, page: current }) {
   const { Total: total, Totals: totals } = overview;
   const listed = overview.Jobs.map((/** @type {Job} */ job) =>
-    overview.PausedJobs?.includes(job.Name) ? { ...job, isHeld: true } : job,
+    overview.PausedJobs.includes(job.Name) ? { ...job, isHeld: true } : job,
   );
   // Only a page with all jobs can tell which of them runs next.
   const jobs = listed.length === totals.Jobs ? withNextMarked(listed) : listed;

@@ -90,7 +90,7 @@ export const schedulesTable = (schedules, pausedJobs, emptyText, hasJob) =>
       },
       { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
       { title: "Last", kind: "wraps", cell: lastCell },
-      { title: "Next", kind: "wraps", cell: (each) => nextCell(each, pausedJobs?.includes(each.Name)) },
+      { title: "Next", kind: "wraps", cell: (each) => nextCell(each, pausedJobs.includes(each.Name)) },
       {
         title: "Source",
         kind: "text optional source",

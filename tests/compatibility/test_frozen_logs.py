@@ -17,7 +17,15 @@ from tests.compatibility import frozen_logs
 from tests.simulation.engine.world import World, definition
 
 RUN = b"new-run-01"
-OF_ONE_NODE = [name for name in frozen_logs.NAMES if len(frozen_logs.state_of(name).members) == 1]
+
+
+def is_old_log_of_one_node(name):
+    """Some logs end with the rise of the level, so that its fold is frozen too."""
+    state = frozen_logs.state_of(name)
+    return len(state.members) == 1 and state.level < OLDEST_LEVEL
+
+
+OF_ONE_NODE = list(filter(is_old_log_of_one_node, frozen_logs.NAMES))
 
 
 def test_every_old_level_has_a_log_of_one_node():

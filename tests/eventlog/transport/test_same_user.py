@@ -157,4 +157,6 @@ def test_own_addresses_are_local_but_another_network_namespace_is_not(search):  
         "own IPv6 address, closed": "closed by the other side",
         "other namespace": "",
         "other namespace, IPv6": "",
+        "mesh": "",
+        "mesh, IPv6": "",
     }

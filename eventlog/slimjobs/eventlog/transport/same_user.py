@@ -34,12 +34,13 @@ async def user_mismatch(stream: trio.SocketStream, timeout_seconds: float) -> st
     """
     if stream.socket.family == socket.AF_UNIX or not can_find_users():  # a socket's file has permissions
         return ""
+    # The address decides, not whether a socket is found. A local process can send its data and close its end. And a
+    # mesh, such as Istio in ambient mode, delivers another pod's connection from a socket of its own in this pod.
+    if not _is_own_address(stream.socket.getpeername()):
+        return ""
     deadline = trio.current_time() + timeout_seconds
     delay = _FIRST_POLL_SECONDS
     while (uid := peer_uid(stream.socket)) is None:
-        # A missing owner does not prove that the other end is remote: a process can send its data and close its end.
-        if not _is_own_address(stream.socket.getpeername()):
-            return ""
         if stream.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1) != _ESTABLISHED:
             raise ConnectionError("closed by the other side")
         if trio.current_time() >= deadline:

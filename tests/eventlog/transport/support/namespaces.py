@@ -18,8 +18,12 @@ from tests.timing import HANG_SECONDS
 
 CLIENT = """
 import socket, sys
-connection = socket.create_connection(sys.argv[1:3], source_address=(sys.argv[3], 0))
-if sys.argv[4] == "stays":
+connection = socket.socket(socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET)
+if sys.argv[4] == "is a mesh":  # like Istio's ztunnel, which delivers from inside the pod with the caller's address
+    connection.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
+connection.bind((sys.argv[3], 0))
+connection.connect((sys.argv[1], int(sys.argv[2])))
+if sys.argv[4] != "closes":
     connection.recv(1)
 """
 CASES = {
@@ -28,7 +32,10 @@ CASES = {
     "own IPv6 address, closed": ("fd09::1", "fd09::1", "closes"),
     "other namespace": ("10.9.0.1", "10.9.0.2", "stays"),
     "other namespace, IPv6": ("fd09::1", "fd09::2", "stays"),
+    "mesh": ("10.9.0.1", "10.9.0.2", "is a mesh"),
+    "mesh, IPv6": ("fd09::1", "fd09::2", "is a mesh"),
 }
+AS_MESH = tuple(each.replace("+dac_override", "+dac_override,+net_admin") for each in AS_OTHER_USER)
 
 
 def ip(*commands, launcher=()):
@@ -38,7 +45,13 @@ def ip(*commands, launcher=()):
 async def verdict(launcher, host, source, manner):
     (listener,) = await trio.open_tcp_listeners(0, host=host)
     port = str(listener.socket.getsockname()[1])
-    command = [*launcher, *AS_OTHER_USER, sys.executable, "-c", CLIENT, host, port, source, manner]
+    user = AS_OTHER_USER
+    if manner == "is a mesh":
+        user = AS_MESH
+        family = "-6" if ":" in host else "-4"
+        for words in ("route add local default dev lo table 100", f"rule add ipproto tcp sport {port} lookup 100"):
+            await trio.run_process(["ip", family, *words.split()])  # the replies go to the mesh
+    command = [*launcher, *user, sys.executable, "-c", CLIENT, host, port, source, manner]
     async with listener, trio.open_nursery() as nursery:
         nursery.start_soon(trio.run_process, command)
         async with await listener.accept() as stream:

@@ -277,6 +277,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("http/middleware/test_local_callers.py::test_default_trusts_only_the_own_user",),
     ),
     Mutant(
+        "closed-socket-counts-as-roots",
+        "eventlog/transport/socket_owners.py",
+        "found.state == _FIN_WAIT1 and _names_users_of_unheld_sockets()",
+        "found.state in _CONNECTED",
+        ("eventlog/transport/test_socket_owners.py::test_client_whose_close_is_acknowledged_does_not_become_root",),
+    ),
+    Mutant(
         "external-callers-see-actors",
         "core/node/event_feed/rendering.py",
         "if viewer.is_admin and type(event) is not RunAdmitted",

@@ -31,12 +31,13 @@ from slimjobs.core.rate_limit import KeyedRateLimiter
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext, never_late
 from slimjobs.http.framework import REQUEST_CONTEXT, QuartApp
 from slimjobs.http.metrics.process import EXTERNAL_REQUESTS, MEMORY, ProcessMetrics
+from slimjobs.http.middleware.caller_problems import CallerProblems
 from slimjobs.http.middleware.cors import apply_cors
 from slimjobs.http.middleware.negotiation import reject_encoded
-from slimjobs.http.middleware.proxies import HiddenProxyDetector
+from slimjobs.http.middleware.proxies import looks_like_hidden_proxy
 from slimjobs.http.middleware.request_log import RequestLog
 from slimjobs.http.middleware.tracing import trace_of
-from slimjobs.http.middleware.trust import TrustPolicy
+from slimjobs.http.middleware.trust import UNKNOWN_OWNER, TrustPolicy
 from slimjobs.http.problems import DETAILS, plain_problem, revoked
 from slimjobs.http.responder import Responder
 from slimjobs.http.responses import Header, HttpResponse
@@ -45,7 +46,7 @@ from slimjobs.http.routes.schedules.references import with_whole_alias
 from slimjobs.http.routes.service.dashboard import FILES_PREFIX
 from slimjobs.http.routes.table import route_of
 from slimjobs.http.routes.triggers import hooks
-from slimjobs.http.server.adapter import HAS_WHOLE_BODY, IS_LATE
+from slimjobs.http.server.adapter import HAS_WHOLE_BODY, IS_LATE, SAFE_METHODS
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, BodyBudget, BufferedBody
 from slimjobs.http.server.client_stream import CLIENT_STREAM
 from slimjobs.http.short_way import ShortWay
@@ -77,7 +78,7 @@ def create_app(
     authenticator: Authenticator | None = None,
     awaits_pods: Callable[[], bool] = lambda: False,
     backups: BackupService | None = None,
-    hidden_proxy: HiddenProxyDetector | None = None,
+    problems: CallerProblems | None = None,
 ) -> ASGIFramework:
     """The REST API of a node, as an ASGI application for `server.serve`.
 
@@ -87,7 +88,7 @@ def create_app(
     api = ApiContext(service, settings, trio.Event() if stop is None else stop, metrics or ProcessMetrics())
     api.awaits_pods, api.backups = awaits_pods, backups or api.backups
     api.openapi_document = _openapi_document
-    return Application(api, authenticator or NullAuthenticator(), hidden_proxy or HiddenProxyDetector())
+    return Application(api, authenticator or NullAuthenticator(), problems or CallerProblems())
 
 
 def _openapi_document() -> bytes:
@@ -99,8 +100,8 @@ def _openapi_document() -> bytes:
 class Application:
     """The ASGI application."""
 
-    def __init__(self, api: ApiContext, authenticator: Authenticator, hidden_proxy: HiddenProxyDetector) -> None:
-        self._hidden_proxy = hidden_proxy
+    def __init__(self, api: ApiContext, authenticator: Authenticator, problems: CallerProblems) -> None:
+        self._problems = problems
         self._api = api
         self._framework = QuartApp(api)
         self._short_way = ShortWay(api, self._framework.max_body_bytes)
@@ -141,8 +142,9 @@ class Application:
         state = scope.get("state", {})
         client = state.get(CLIENT_STREAM)
         caller = await self._trust.classify(peer, headers, local, scope["scheme"], client)
-        if caller.trusted_by_default and scope["path"] not in PROBES:
-            self._hidden_proxy.inspect(scope["http_version"], headers)
+        is_by_default = caller.trusted_by_default and scope["path"] not in PROBES
+        if is_by_default and looks_like_hidden_proxy(scope["http_version"], headers):
+            self._problems.hidden_proxy.note()
         added: list[Header] = [_TOKEN_REFUSED] if caller.token_refused else []
         if origins := self._api.settings.cors_origins:
             caller, cors_headers = apply_cors(origins, caller, scope["method"], headers)
@@ -167,6 +169,9 @@ class Application:
         finally:
             if responder.error is not None and scope["method"] == "POST":
                 hooks.report_refusal(self._api, context.path, responder.error)
+            is_refused_write = responder.status >= 400 and scope["method"] not in SAFE_METHODS
+            if is_refused_write and caller.reason == UNKNOWN_OWNER and context.has_left():
+                self._problems.closed_caller.note()
             route, seconds = route_of(scope["method"], context.path), trio.current_time() - started
             self._api.metrics.count_response(route, scope["method"], responder.status, seconds)
             self._request_log.write(

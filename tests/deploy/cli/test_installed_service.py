@@ -12,7 +12,7 @@ import pytest
 
 from slimjobs.deploy.cli.installed import installation
 from slimjobs.deploy.cli.installed.endpoint import read_endpoint
-from slimjobs.deploy.cli.installed.peers import server_uid
+from slimjobs.eventlog.transport.socket_owners import server_uid
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.eventlog.transport.support.certificates import Authority
 from tests.support.nodes import node

@@ -3,11 +3,15 @@
 import json
 import os
 import secrets
+import socket
 import subprocess
 
 import pytest
 
+from slimjobs.http.middleware.caller_problems import CLOSED_CALLER
+from tests.eventlog.transport.support.users import close_without_trace
 from tests.support.nodes import node, slimjobs
+from tests.support.processes import paused
 
 pytestmark = [
     pytest.mark.slow,
@@ -45,6 +49,38 @@ def test_other_user_gets_nothing_private_and_learns_how_to_get_in(tmp_path):
         assert "SlimFaas__TrustedNetworks=127.0.0.0/8" in json.loads(body)["detail"]
         assert served.get("/job-schedules/dump/yearly")["Alias"] == "yearly"
     assert (tmp_path / "ledger").read_text() == "by-the-owner\n"
+
+
+def trigger_request(argument):
+    body = json.dumps({"Args": [argument]})
+    return f"POST /job/dump HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+
+
+def test_trigger_of_the_own_user_runs_although_its_caller_has_closed(tmp_path):
+    with node(tmp_path / "data", jobs(tmp_path / "ledger")) as served:
+        connection = socket.create_connection(("127.0.0.1", served.port))
+        served.get("/health")  # the node accepts connections in order
+        with paused(served.pid):
+            connection.sendall(trigger_request("unanswered"))
+            close_without_trace(connection)
+        (run,) = served.until(lambda: served.get("/job/dump"), "the run is listed")
+        served.until_status("dump", run["Id"], "Succeeded")
+        assert CLOSED_CALLER not in served.get("/jobs/status")["Problems"]
+    assert (tmp_path / "ledger").read_text() == "unanswered\n"
+
+
+def test_refusal_of_a_caller_that_has_gone_before_the_accept_shows_in_status(tmp_path):
+    with node(tmp_path / "data", jobs(tmp_path / "ledger")) as served:
+        address = ("127.0.0.1", served.port)
+        with paused(served.pid):
+            connection = socket.create_connection(address)
+            connection.sendall(trigger_request("unidentified"))
+            close_without_trace(connection)
+        served.expect_log("new problem", problem=CLOSED_CALLER)
+        served.expect_log("request", path="/job/dump", caller="external")
+        status = slimjobs("status", SLIMJOBS_URL=served.url)
+        assert "without waiting for the response" in " ".join(status.stdout.split())
+        assert served.get("/job/dump") == []
 
 
 def test_listed_loopback_trusts_every_user(tmp_path):

@@ -8,8 +8,15 @@ import struct
 import pytest
 
 from slimjobs.eventlog.transport import socket_owners
-from slimjobs.eventlog.transport.socket_owners import can_find_users, peer_uid
-from tests.eventlog.transport.support.users import OTHER_UID, as_root, other_user, search  # noqa: F401 - a fixture
+from slimjobs.eventlog.transport.socket_owners import can_find_users, client_uid, peer_uid
+from tests.eventlog.transport.support.users import (
+    OTHER_UID,
+    SEARCHES,
+    as_root,
+    close_without_trace,
+    other_user,
+    search,  # noqa: F401 - a fixture
+)
 from tests.timing import HANG_SECONDS
 
 
@@ -38,6 +45,14 @@ input()
 accepted = listener.accept()[0]
 print("accepted")
 input()
+"""
+# It closes with data that the server has no room for, so its socket stays in FIN_WAIT1.
+CLOSES_EARLY = """
+import contextlib
+with socket.create_connection(sys.argv[1:]) as connection, contextlib.suppress(BlockingIOError):
+    while True:
+        connection.send(bytes(65536), socket.MSG_DONTWAIT)
+print("closed")
 """
 
 
@@ -112,6 +127,48 @@ def test_listener_on_the_port_of_a_reset_end_is_not_taken_for_it(ends):
     client.close()
     with socket.create_server(address):
         assert peer_uid(server) is None
+
+
+@pytest.fixture
+def fresh_probe(monkeypatch):
+    probe = socket_owners._names_users_of_unheld_sockets.__wrapped__
+    monkeypatch.setattr(socket_owners, "_names_users_of_unheld_sockets", probe)
+
+
+@pytest.fixture
+def closed_by_other_user():
+    with listening() as listener, other_user(CLOSES_EARLY, *listener.getsockname()) as client:
+        assert client.stdout.readline() == "closed\n"
+        with listener.accept()[0] as accepted:
+            yield accepted
+
+
+@as_root
+@pytest.mark.usefixtures("fresh_probe")
+def test_client_that_has_just_closed_keeps_its_user(search, closed_by_other_user):  # noqa: F811 - the fixture
+    listed = socket_owners._other_end(closed_by_other_user, SEARCHES[search])
+    if listed.uid != OTHER_UID or socket_owners._is_in_user_namespace():
+        pytest.skip("this system does not tell the user of a closed socket")
+    assert client_uid(closed_by_other_user) == OTHER_UID
+
+
+@as_root
+@pytest.mark.usefixtures("fresh_probe")
+def test_closed_client_does_not_become_root_on_an_older_kernel(closed_by_other_user, monkeypatch):
+    def older_kernel(local, remote):
+        found = socket_owners._ask_sock_diag(local, remote)
+        return found if found is None or found.inode else found._replace(uid=0)
+
+    monkeypatch.setattr(socket_owners, "_working_search", lambda: older_kernel)
+    assert client_uid(closed_by_other_user) is None
+
+
+@pytest.mark.usefixtures("search")
+def test_client_whose_close_is_acknowledged_does_not_become_root(ends):
+    client, server = ends
+    assert client_uid(server) == os.geteuid()
+    close_without_trace(client)
+    assert client_uid(server) is None
 
 
 def unsupported(*_):

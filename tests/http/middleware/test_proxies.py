@@ -16,6 +16,7 @@ from slimjobs.core.ports import NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.http.middleware import proxies, read_log, trust
+from slimjobs.http.middleware.caller_problems import CallerProblems
 from tests.http.support.client import LOOPBACK, until_closed
 from tests.http.support.event_client import open_event_stream
 from tests.http.support.live_node import node_with_history
@@ -73,10 +74,11 @@ async def test_sign_of_a_proxy_withdraws_only_the_default_trust(name):
 
 
 async def test_hidden_proxy_is_a_problem_until_its_requests_stop(nursery, autojump_clock):
-    detector, reports = proxies.HiddenProxyDetector(), []
-    nursery.start_soon(detector.report_forever, reports.append)
+    problem, reports = CallerProblems().hidden_proxy, []
+    nursery.start_soon(problem.report_forever, reports.append)
     for version, counts in [("1.1", []), ("1.0", [1]), ("1.0", [1]), ("1.1", [1, 0]), ("1.0", [1, 0, 1])]:
-        detector.inspect(version, {b"connection": b"close"})
+        if proxies.looks_like_hidden_proxy(version, {b"connection": b"close"}):
+            problem.note()
         await trio.sleep(0.6 * proxies.HIDDEN_PROXY_SECONDS)
         assert list(map(len, reports)) == counts
 

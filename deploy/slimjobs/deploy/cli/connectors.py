@@ -15,9 +15,9 @@ from slimjobs import client
 from slimjobs.client.arguments import CA_FILE_VARIABLE
 from slimjobs.client.connector import certificate_error_text
 from slimjobs.deploy.cli.installed.endpoint import InstalledEndpoint
-from slimjobs.deploy.cli.installed.peers import server_uid
 from slimjobs.deploy.local_token import local_token_headers, node_setting, stays_local
 from slimjobs.deploy.streams import print_stderr
+from slimjobs.eventlog.transport.socket_owners import server_uid
 
 CONNECT_SECONDS: Final = 30
 NODE_CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"
@@ -30,7 +30,11 @@ class LocalConnector(client.Connector):
     """
 
     def credentials(self, connection: socket.socket) -> Mapping[str, str]:
-        return {**super().credentials(connection), **local_token_headers(connection)}
+        try:
+            local_token = local_token_headers(connection)
+        except OSError as error:
+            raise client.ServiceUnreachable({"the local port": error.strerror or str(error)}) from error
+        return {**super().credentials(connection), **local_token}
 
     def start_tls(self, connection: socket.socket, host: str) -> ssl.SSLSocket:
         certificate = node_setting(NODE_CERTIFICATE_VARIABLE)

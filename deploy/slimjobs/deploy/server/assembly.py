@@ -54,7 +54,7 @@ from slimjobs.eventlog.transport.transport import Transport
 from slimjobs.http.application import create_app
 from slimjobs.http.context import ApiSettings, api_settings
 from slimjobs.http.metrics.process import ProcessMetrics
-from slimjobs.http.middleware.proxies import HiddenProxyDetector
+from slimjobs.http.middleware.caller_problems import CallerProblems
 from slimjobs.http.server import ServerCertificate, listen, port_of, serve
 
 if TYPE_CHECKING:
@@ -145,7 +145,7 @@ async def run_node(
         await _start_node(
             nursery, node, history, WebhookTask(node, source, NotificationLinks(settings.public_url, settings.logs_url))
         )
-        node.report_problems("local users", user_problems)
+        problems = _start_caller_problems(nursery, node, user_problems)
         node.report_attention("volume", volume_faults)
         source.use_runner(backend.enforces_resources)
         _start_periodic_tasks(
@@ -157,7 +157,8 @@ async def run_node(
         if settings.gate_pods and backend.stripped_gates is not None:
             backend.stripped_gates.report_to(partial(node.report_attention, "stripped gates"))
         nursery.start_soon(_set_ready, node, running)
-        api_options = limit_connections(api_settings(settings, _local_token(settings), tokens, in_pod=in_pod))
+        local_token = _local_token(settings, in_pod=in_pod)
+        api_options = limit_connections(api_settings(settings, local_token, tokens, in_pod=in_pod))
         api_options = msgspec.structs.replace(
             api_options, enforces_resources=backend.enforces_resources, reviews_tokens=backend.reviews_tokens
         )
@@ -169,11 +170,10 @@ async def run_node(
             machine_options.limits, opened.syncs, backend.calls, settings.directory, volume, memory
         )
         awaits_pods = partial(_awaits_pods, opened, stateful_set if watches_peers else None, backend.authenticator)
-        hidden_proxy = HiddenProxyDetector()
-        nursery.start_soon(hidden_proxy.report_forever, partial(node.report_problems, "proxy"))
-        app = create_app(node, api_options, closing, metrics, backend.authenticator, awaits_pods, backups, hidden_proxy)
+        app = create_app(node, api_options, closing, metrics, backend.authenticator, awaits_pods, backups, problems)
         nursery.start_soon(stalls.watch)
-        await serve(app, listeners, api_options.connections, closing, metrics, certificate, stalls)
+        finds_users = settings.trusted_networks is None
+        await serve(app, listeners, api_options.connections, closing, metrics, certificate, stalls, finds_users)
         nursery.cancel_scope.cancel()
     running.ended.set()
 
@@ -184,6 +184,19 @@ def _abandon_own_objects(settings: Settings) -> None:
         from slimjobs.core.orchestrators.process.copied_objects import abandon_objects  # not needed on Kubernetes
 
         abandon_objects(runner)
+
+
+def _start_caller_problems(nursery: trio.Nursery, node: Node, user_problems: tuple[str, ...]) -> CallerProblems:
+    """Report the lasting `user_problems`, and from now on the problems that requests reveal."""
+
+    def report_users(recent: tuple[str, ...]) -> None:
+        node.report_problems("local users", user_problems + recent)
+
+    report_users(())
+    problems = CallerProblems()
+    nursery.start_soon(problems.closed_caller.report_forever, report_users)
+    nursery.start_soon(problems.hidden_proxy.report_forever, partial(node.report_problems, "proxy"))
+    return problems
 
 
 def _start_peer_tasks(
@@ -252,9 +265,9 @@ def _access_tokens(settings: Settings) -> AccessTokens | None:
     return tokens
 
 
-def _local_token(settings: Settings) -> str:
+def _local_token(settings: Settings, *, in_pod: bool) -> str:
     try:
-        return write_local_token(settings.directory)
+        return write_local_token(settings.directory, for_commands=in_pod)
     except OSError as error:
         _log.warning("cannot store the file local-token, so nobody can sign in with it", reason=str(error))
         return ""

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import socket
 import struct
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
@@ -25,8 +26,14 @@ _REQUEST: Final = struct.Struct("=IHH8x BB2xI 2s2s16s16s4x8s")
 _RESPONSE: Final = struct.Struct("=4xH10x xB62xII")
 """The type in `nlmsghdr`, and the state, the user and the inode in `inet_diag_msg`."""
 
-_CONNECTED: Final = (1, 4, 5, 8)
-"""ESTABLISHED, FIN_WAIT1, FIN_WAIT2 and CLOSE_WAIT. Without a match, `sock_diag` may return a listening socket."""
+_ESTABLISHED: Final = 1
+_FIN_WAIT1: Final = 4
+_FIN_WAIT2: Final = 5
+_CLOSE_WAIT: Final = 8
+_CONNECTED: Final = (_ESTABLISHED, _FIN_WAIT1, _FIN_WAIT2, _CLOSE_WAIT)
+"""Without a match, `sock_diag` may return a listening socket."""
+
+_POLL_SECONDS: Final = 0.002
 
 _IPV4_MAPPED: Final = bytes(10) + b"\xff\xff"
 _OVERFLOW_UID: Final = 65534
@@ -64,21 +71,51 @@ def peer_uid(connection: Connection) -> int | None:
     return None if search is None else _peer_uid(connection, search)
 
 
+def server_uid(connection: socket.socket, timeout: float) -> int:
+    """Block until a process has accepted this client's connection, and return its user. Raises `OSError`."""
+    if not can_find_users():
+        raise OSError("this system does not tell which user has accepted the connection")
+    deadline = time.monotonic() + timeout
+    while (uid := peer_uid(connection)) is None:
+        if connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] != _ESTABLISHED:
+            raise ConnectionError("the connection was closed")
+        if time.monotonic() > deadline:
+            raise TimeoutError("no process has accepted the connection")
+        time.sleep(_POLL_SECONDS)
+    return uid
+
+
+def client_uid(connection: Connection) -> int | None:
+    """Like `peer_uid`, for a connection that was just accepted. It also finds a client that has only just closed.
+
+    A client can send a request and close before the server wakes up. Its socket stays in FIN_WAIT1 until the server's
+    kernel acknowledges that, usually for 40 ms. Recent versions of Linux still name the user in that state.
+    """
+    search = _working_search()
+    found = None if search is None else _other_end(connection, search)
+    if found is not None and (found.inode or (found.state == _FIN_WAIT1 and _names_users_of_unheld_sockets())):
+        return found.uid
+    return None
+
+
 def can_find_users() -> bool:
     """Whether `peer_uid` works on this system."""
     return _working_search() is not None
 
 
 def _peer_uid(connection: Connection, search: _Search) -> int | None:
+    found = _other_end(connection, search)
+    # A socket that no process holds has no inode, and may be listed as root's.
+    return found.uid if found is not None and found.inode else None
+
+
+def _other_end(connection: Connection, search: _Search) -> _Socket | None:
     try:
         found = search(_end(connection.getpeername()), _end(connection.getsockname()))
         connection.getpeername()  # raises after a reset, when the ports may already belong to another connection
     except OSError:
         return None
-    # A socket that no process holds has no inode, and may be listed as root's.
-    if found is None or not found.inode or found.state not in _CONNECTED:
-        return None
-    return found.uid
+    return found if found is not None and found.state in _CONNECTED else None
 
 
 @cache
@@ -96,6 +133,23 @@ def _working_search() -> _Search | None:
                 if _peer_uid(accepted, search) == os.geteuid():
                     return search
     return None
+
+
+@cache
+def _names_users_of_unheld_sockets() -> bool:
+    """Whether Linux names the user of a socket that no process holds. Older versions list all of them as root's.
+
+    The sample is a connection that waits to be accepted. Its user is the listener's, who must not be root.
+    """
+    search = _working_search()
+    user = os.geteuid() or _OVERFLOW_UID
+    with suppress(OSError), socket.create_server(("127.0.0.1", 0)) as listener:
+        if search is None or _is_in_user_namespace():  # there, the machine's root may have any id
+            return False
+        os.fchown(listener.fileno(), user, -1)
+        with socket.create_connection(listener.getsockname(), timeout=5) as connection:
+            return _other_end(connection, search) == _Socket(_ESTABLISHED, user, inode=0)
+    return False
 
 
 def _is_in_user_namespace() -> bool:

@@ -7,4 +7,5 @@ proxy (`proxies`) or service mesh (`sidecars`).
 
 `tracing` gives the request its id, `negotiation` checks `Accept` and `Content-Encoding`, and `request_log` writes one
 log message when the request ends. `read_log` records who has read output, an export or a backup.
+`caller_problems` has the problems that requests reveal.
 """

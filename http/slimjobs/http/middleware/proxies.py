@@ -6,10 +6,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Final, NoReturn
-
-import trio
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
 
 from slimjobs.http.responses import Header
 
@@ -90,27 +88,9 @@ def with_prefix(headers: Iterable[Header], prefix: bytes) -> Iterator[Header]:
             yield name, value
 
 
-class HiddenProxyDetector:
+def looks_like_hidden_proxy(http_version: str, headers: Headers) -> bool:
     """Notices nginx before 1.29.7 with a bare `proxy_pass`, which adds no header but uses HTTP/1.0.
 
-    Clients can look the same, so it only warns. Later versions use HTTP/1.1, and look like any other client.
+    Clients can look the same, so the node only warns. Later versions use HTTP/1.1, and look like any other client.
     """
-
-    def __init__(self) -> None:
-        self._seen = trio.Event()
-
-    def inspect(self, http_version: str, headers: Headers) -> None:
-        """Check a request for the signs of such a proxy. Call it if only the default trust in the own user applies."""
-        if http_version == "1.0" and headers.get(b"connection", b"").lower() == b"close":
-            self._seen.set()
-
-    async def report_forever(self, report: Callable[[tuple[str, ...]], None]) -> NoReturn:
-        """Report a problem, until such requests have stopped for an hour."""
-        while True:
-            await self._seen.wait()
-            report((HIDDEN_PROXY,))
-            while self._seen.is_set():
-                self._seen = trio.Event()
-                with trio.move_on_after(HIDDEN_PROXY_SECONDS):
-                    await self._seen.wait()
-            report(())
+    return http_version == "1.0" and headers.get(b"connection", b"").lower() == b"close"

@@ -104,7 +104,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.htt
 
 
 class LocalConnection(Protocol):
-    """A connection that can tell who has made it. Asking takes time, so it is done only if the answer matters."""
+    """A connection that can tell who has made it."""
 
     @property
     def uid(self) -> int | None: ...

@@ -18,7 +18,6 @@ from typing import Final, Protocol
 import trio
 
 from slimjobs.core.addresses import host_of
-from slimjobs.eventlog.transport.socket_owners import peer_uid
 
 READ_BYTES: Final = 16 * 1024  # the most input of a connection that is buffered here; the rest waits in the kernel
 WRITE_BYTES: Final = 16 * 1024  # responses are sent in parts of this size, so a stalled one holds only one copied part
@@ -61,21 +60,12 @@ class ClientStream:
         """After an eviction, what HTTP/1 sends to a GET that still waits for its response."""
         self._began_closing: trio.Event | None = None  # few connections ever wait for it
         self._has_left = False
-        self._has_asked_for_uid = False
-        self._uid: int | None = None
         self._stream: trio.SocketStream | trio.SSLStream[trio.SocketStream] = stream
         self._keep_alive_seconds = keep_alive_seconds
         self.is_secure = False
         """Whether it uses TLS."""
-
-    # A `cached_property` would slow down the access to all other attributes.
-    @property
-    def uid(self) -> int | None:
-        """The user of this machine who has made the connection; None if that is unknown. The kernel is asked once."""
-        if not self._has_asked_for_uid:
-            self._has_asked_for_uid = True
-            self._uid = peer_uid(self.socket)
-        return self._uid
+        self.uid: int | None = None
+        """The user of this machine who has made the connection, if the listener has found one."""
 
     @property
     def is_idle(self) -> bool:

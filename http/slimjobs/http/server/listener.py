@@ -18,10 +18,12 @@ import structlog
 import trio
 from hypercorn.typing import ASGIFramework
 
+from slimjobs.core.addresses import is_local
 from slimjobs.core.json.memory_cost import SMALL_COST
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.node.stalls import StallDetector
 from slimjobs.eventlog.transport import sockets
+from slimjobs.eventlog.transport.socket_owners import client_uid
 from slimjobs.http.metrics.process import CONNECTIONS, CONNECTIONS_PER_ADDRESS, MEMORY, ProcessMetrics
 from slimjobs.http.server.adapter import ServerContext, serve_http1
 from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, RESPONSE_BUDGET_BYTES, ResponseBudget
@@ -95,13 +97,14 @@ async def serve(
     metrics: ProcessMetrics | None = None,
     certificate: ServerCertificate | None = None,
     stalls: StallDetector | None = None,
+    finds_users: bool = True,
 ) -> None:
     """Serve until `stop` is set. Then accept nothing more, finish what is in flight, and end within GRACE_SECONDS.
 
     `metrics` count the open connections and those refused. With a `certificate` it serves HTTPS only. Without
-    `stalls`, no request counts as late.
+    `stalls`, no request counts as late. `finds_users` asks the kernel for the user of each local connection.
     """
-    server = Server(app, limits, metrics or ProcessMetrics(), certificate, stalls)
+    server = Server(app, limits, metrics or ProcessMetrics(), certificate, stalls, finds_users)
     async with trio.open_nursery() as connections:
         async with trio.open_nursery() as acceptors:
             for listener in listeners:
@@ -136,6 +139,7 @@ class Server:
         metrics: ProcessMetrics,
         certificate: ServerCertificate | None,
         stalls: StallDetector | None,
+        finds_users: bool,
     ) -> None:
         metrics.responses = ResponseBudget(
             RESPONSE_BUDGET_BYTES, lambda limit: metrics.refusals.update([limit]), metrics.memory
@@ -144,6 +148,7 @@ class Server:
         self._context = ServerContext(app, metrics.responses, extra_streams, self._refuse_for_memory, stalls)
         self._limits = limits
         self._certificate = certificate
+        self._finds_users = finds_users
         self._connections: set[ClientStream] = set()
         self._by_host = metrics.connections
         self._refusals = metrics.refusals
@@ -206,6 +211,9 @@ class Server:
             stream.socket.close()
             return
         if not (limit := self._admit(client.host)):
+            # Asked now, since the client may have closed its socket by the time that its request is read.
+            if self._finds_users and is_local(client.peer[0], client.local[0]):
+                client.uid = client_uid(client.socket)
             self._connections.add(client)
             self._by_host[client.host] += 1
             nursery.start_soon(self._serve, client, name="connection")

@@ -3,11 +3,13 @@
 import os
 import subprocess
 import sys
+import time
 from contextlib import contextmanager
 
 import pytest
 
 from slimjobs.eventlog.transport import socket_owners
+from tests.timing import HANG_SECONDS
 
 OTHER_UID = 23456
 AS_OTHER_USER = (
@@ -35,6 +37,16 @@ def other_user(code, *arguments):
             yield process
         finally:
             process.kill()
+
+
+def close_without_trace(connection):
+    """Close a client's socket, and block until the kernel has forgotten its user."""
+    ends = socket_owners._end(connection.getsockname()), socket_owners._end(connection.getpeername())
+    connection.close()
+    deadline = time.monotonic() + HANG_SECONDS
+    while socket_owners._ask_sock_diag(*ends)[::2] != (socket_owners._FIN_WAIT2, 0):  # the state and the inode
+        assert time.monotonic() < deadline, "the kernel did not acknowledge the end of the connection"
+        time.sleep(0.001)
 
 
 @pytest.fixture(params=SEARCHES)

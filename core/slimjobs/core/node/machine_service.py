@@ -200,7 +200,9 @@ class MachineService(ABC):
 
     def report_problems(self, source: machine_inputs.ProblemSource, problems: tuple[str, ...]) -> None:
         """Replace the problems that the status lists for this part of the node."""
-        self._post(machine_inputs.ProblemsReported(source, problems))
+        # A problem may name a file whose name is not UTF-8. No response could contain that.
+        encodable = tuple(each.encode(errors="backslashreplace").decode() for each in problems)
+        self._post(machine_inputs.ProblemsReported(source, encodable))
 
     def problems_and_faults(self) -> tuple[AttentionEntry, ...]:
         """The current problems and faults, for the warnings that `problem_log` writes."""

@@ -134,7 +134,21 @@ def completion(shell: str) -> None:
 def main() -> None:
     """Run a command, report errors on stderr, and exit with the matching code."""
     open_missing_streams()
-    sys.exit(_run())
+    code = _run()
+    if code == ExitCode.USAGE:
+        _explain_encoding(sys.argv[1:])
+    sys.exit(code)
+
+
+# Such an argument is not refused in advance, since it may be the name of a file, which can have any bytes.
+def _explain_encoding(arguments: list[str]) -> None:
+    """Name an argument that is not UTF-8. Python reads all as UTF-8, in any locale, and keeps the other bytes."""
+    for argument in arguments:
+        shown = argument.encode(errors="surrogateescape").decode(errors="backslashreplace")
+        if shown != argument and not os.path.lexists(argument):
+            remedy = "use a UTF-8 locale, or set PYTHONUTF8=0 if it is in the encoding of yours"
+            print_stderr(f"slimjobs: the argument {printable(shown)} is not UTF-8; {remedy}")
+            return
 
 
 def _run() -> int:

@@ -12,6 +12,7 @@ from typing import Final
 from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
 from slimjobs.core.configuration.settings.host import Environment
 from slimjobs.core.surroundings import POD_VARIABLE, in_container
+from slimjobs.eventlog import paths
 
 # Where the kubelet mounts a pod's service account (Kubernetes, "Accessing the Kubernetes API from a Pod").
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
@@ -32,5 +33,5 @@ def detect_environment(environment: Mapping[str, str], service_account: Path = S
         namespace=namespace,
         in_container=in_container(),
         on_terminal=sys.stderr.isatty(),
-        default_directory_used=EARLIER_DIRECTORY in environment and any(map(os.path.exists, _DEFAULT_DIRECTORY_MARKS)),
+        default_directory_used=EARLIER_DIRECTORY in environment and any(map(paths.exists, _DEFAULT_DIRECTORY_MARKS)),
     )

@@ -49,6 +49,7 @@ from slimjobs.deploy.server.peer_discovery import OwnPod
 from slimjobs.deploy.server.peering import create_transport, has_peers, listen_for_peers, update_peers
 from slimjobs.deploy.server.process import raise_descriptor_limit
 from slimjobs.deploy.server.unknown_users import unknown_user_problems
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.transport.socket_owners import can_find_users
 from slimjobs.eventlog.transport.transport import Transport
 from slimjobs.http.application import create_app
@@ -180,7 +181,7 @@ async def run_node(
 
 def _abandon_own_objects(settings: Settings) -> None:
     runner = settings.directory / RUNNER_FOLDER
-    if settings.runner is None and runner.is_dir():
+    if settings.runner is None and paths.is_dir(runner):
         from slimjobs.core.orchestrators.process.copied_objects import abandon_objects  # not needed on Kubernetes
 
         abandon_objects(runner)

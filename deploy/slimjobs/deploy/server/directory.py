@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from slimjobs.core.node.lock import acquire_with_retry
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.eventlog.storage.files import LOCK, DirectoryOnDisk
 from slimjobs.eventlog.storage.limited import LimitedDirectory
@@ -60,10 +61,10 @@ def _refuse_foreign_files(directory: Path, find: Callable[[Path], list[str]]) ->
 
 
 def _in_the_way_of_a_node(directory: Path) -> list[str]:
-    if is_founded(directory) or (directory / UNFINISHED_RECOVERY).is_dir():
+    if is_founded(directory) or paths.is_dir(directory / UNFINISHED_RECOVERY):
         return []
     runner = directory / RUNNER_FOLDER
-    if os.path.lexists(runner) and not runner.is_dir():
+    if os.path.lexists(runner) and not paths.is_dir(runner):
         return [*foreign_files(directory), RUNNER_FOLDER]
     return [*foreign_files(directory), *(f"{RUNNER_FOLDER}/{name}" for name in _in_the_way_of_a_runner(runner))]
 
@@ -75,14 +76,14 @@ def _in_the_way_of_a_runner(directory: Path) -> list[str]:
     if any(directory.glob("objects/*-slimfaas-job-*.json")):
         return []  # a runner has runs here
     # A runner creates these three first. Two are enough, since an operator may have deleted one.
-    if sum((lock.exists(), (directory / "objects").is_dir(), (directory / "reserve").is_dir())) >= 2:
+    if sum((paths.exists(lock), paths.is_dir(directory / "objects"), paths.is_dir(directory / "reserve"))) >= 2:
         return []
     return [name for name in _RUNNER_NAMES if _has_content(directory / name)]
 
 
 def _has_content(path: Path) -> bool:
     """Whether this is a file, or a folder that is not empty."""
-    return bool(os.listdir(path)) if path.is_dir() else os.path.lexists(path)
+    return bool(os.listdir(path)) if paths.is_dir(path) else os.path.lexists(path)
 
 
 def _create(directory: Path) -> DirectoryOnDisk:
@@ -94,7 +95,7 @@ def _create(directory: Path) -> DirectoryOnDisk:
     if not os.access(directory, os.R_OK | os.W_OK | os.X_OK):
         raise DirectoryUnusable(directory, "this user has no write permission")
     lock = directory / LOCK
-    if lock.exists() and not os.access(lock, os.R_OK | os.W_OK):
+    if paths.exists(lock) and not os.access(lock, os.R_OK | os.W_OK):
         raise DirectoryUnusable(directory, "it contains files of another user, which this user cannot write")
     return files
 

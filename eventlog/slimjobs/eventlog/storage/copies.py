@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, sync_directory
 
 BIRTH_TIME_FILE: Final = re.compile(r"birth-time-\d+")
@@ -48,7 +49,7 @@ def noticing_copy(witness: Path) -> Iterator[bool]:
         other.unlink(missing_ok=True)  # `replace` does nothing if a backup tool has made them links to one file
     if others:
         sync_directory(directory)
-    elif not own.exists():
+    elif not paths.exists(own):
         with contextlib.suppress(OSError):  # a node must start on a full disk, and its next start tries again
             own.touch(PRIVATE_FILE_MODE)
             sync_directory(directory)

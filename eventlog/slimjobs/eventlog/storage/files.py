@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.descriptors import OUT_OF_DESCRIPTORS, with_descriptor
 from slimjobs.eventlog.storage.errors import DirectoryLocked
 
@@ -232,7 +233,7 @@ class DirectoryOnDisk:
 
 def make_directory(directory: Path, mode: int = 0o777) -> None:
     """Creates a directory and its missing parents, durably; `mode` applies only to itself. Raises OSError."""
-    missing = [folder for folder in (directory, *directory.parents) if not folder.exists()]
+    missing = [folder for folder in (directory, *directory.parents) if not paths.exists(folder)]
     directory.mkdir(mode, parents=True, exist_ok=True)
     for folder in reversed(missing):
         sync_directory(folder.parent)

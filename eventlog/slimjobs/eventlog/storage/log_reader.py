@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.raft.types import Entry, HardState, Index, NodeId, Term
 from slimjobs.eventlog.storage.errors import Damage, NotALog
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Files
@@ -220,6 +221,6 @@ def _is_same(before: Damage | None, now: Damage | None) -> bool:
 
 def read_log(directory: Path) -> LogReader:
     """A reader for the log in this directory. Raises `NotALog`, or the errors of `read_identity`."""
-    if not directory.is_dir():
+    if not paths.is_dir(directory):
         raise NotALog(str(directory))
     return LogReader(DirectoryOnDisk(directory))

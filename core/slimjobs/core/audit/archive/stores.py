@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from slimjobs.core.audit.archive.errors import ArchiveMismatch, ArchiveUnavailable
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import PRIVATE_DIRECTORY_MODE, sync_directory
 
 MAX_FILE_BYTES: Final = 256 * 1024 * 1024
@@ -62,7 +63,7 @@ class DirectoryStore:
     def names(self, folder: str) -> list[str]:
         with self._errors("read"), suppress(FileNotFoundError):
             ignored = set() if folder else {INCOMPLETE, "lost+found"}
-            if folder and (self._root / folder).is_file():
+            if folder and paths.is_file(self._root / folder):
                 return []
             return sorted(set(os.listdir(self._root / folder)) - ignored)
         return []
@@ -70,7 +71,7 @@ class DirectoryStore:
     def read(self, name: str) -> bytes | None:
         path = self._root / name
         with self._errors("read"):
-            if not path.is_file():
+            if not paths.is_file(path):
                 return None
             with path.open("rb") as file:
                 return file.read(min(path.stat().st_size, MAX_FILE_BYTES))

@@ -16,6 +16,7 @@ from typing import Final
 from slimjobs.core.node.backups.blocks import Block, BlockKind, BlockReader, BrokenBackup, NewerBackup
 from slimjobs.core.node.backups.recovery import Recovered, opened_storage, recover_directory
 from slimjobs.core.node.history.offline import restore_history
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, OLDEST_LEVEL
 from slimjobs.eventlog.raft import Entry, HardState, Index
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
@@ -59,7 +60,7 @@ def restore_directory(
 def _staged(directory: Path) -> Iterator[DirectoryOnDisk]:
     """Yield a staging folder inside `directory`. If the block succeeds, the folder's files are moved up."""
     files, staging = DirectoryOnDisk(directory), directory / UNFINISHED_RECOVERY
-    existed = directory.exists()
+    existed = paths.exists(directory)
     _check_empty(directory)
     files.prepare()
     lock = files.lock()
@@ -90,7 +91,7 @@ def _staged(directory: Path) -> Iterator[DirectoryOnDisk]:
 
 
 def _check_empty(directory: Path) -> None:
-    found = {each.name for each in directory.iterdir()} - _IGNORED if directory.exists() else set()
+    found = {each.name for each in directory.iterdir()} - _IGNORED if paths.exists(directory) else set()
     if UNFINISHED_RECOVERY in found:
         found -= {UNFINISHED_RECOVERY, *filter(is_own_name, DirectoryOnDisk(directory).names())}
     if is_foreign(directory / LOCK):

@@ -124,7 +124,7 @@ def _folder_texts(folder: Path, reserve: ReserveMemory) -> list[ConfigurationTex
     try:
         with os.scandir(folder) as entries:
             # A broken link stays in the list, and is an error. Skipping it would remove its jobs.
-            files = sorted(each.name for each in entries if is_read_in_folder(each.name) and not each.is_dir())
+            files = sorted(entry.name for entry in entries if is_read_in_folder(entry.name) and not entry.is_dir())
     except OSError as error:
         raise ConfigurationUnreadable(f"the folder {name} cannot be read: {error.strerror}") from None
     _reserve_to_read([folder / file for file in files], reserve)

@@ -23,6 +23,7 @@ from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJso
 from slimjobs.core.node.history.store.schema import STORE_NAME, is_damage, open_for_reading, remove_store, wal_of
 from slimjobs.core.node.history.store.tables import Meta, Tables
 from slimjobs.core.node.history.store.writer import HistoryWriter, LogSource, StoreUnusable, check_belongs
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
@@ -145,7 +146,7 @@ class _RebuildingReader(HistoryReader):
 
 def _open_own(path: Path, log: LogSource, reader: LogReader, stack: ExitStack) -> tuple[sqlite3.Connection | None, int]:
     """The node's store and its index, after a running node has had time to update it. None if it is unusable."""
-    may_be_written = wal_of(path).exists()
+    may_be_written = paths.exists(wal_of(path))
     try:
         connection = stack.enter_context(closing(open_for_reading(path, immutable=not may_be_written)))
         meta = _meta_of(connection)

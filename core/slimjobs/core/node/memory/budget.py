@@ -55,7 +55,7 @@ class CgroupLimit(NamedTuple):
     @property
     def covers_sockets(self) -> bool:
         """Whether socket buffers count towards it, which they do in cgroup v2."""
-        return (self.directory / "memory.max").exists()
+        return os.path.exists(self.directory / "memory.max")
 
 
 def cgroup_limit(root: Path = Path("/sys/fs/cgroup"), own: Path = Path("/proc/self/cgroup")) -> CgroupLimit | None:

@@ -18,6 +18,7 @@ import trio
 from slimjobs.core.orchestrators.containers.engine import Engine, EngineRefusal
 from slimjobs.core.orchestrators.image_digests import digest_in
 from slimjobs.core.text_files import TextFileError, read_text_file
+from slimjobs.eventlog import paths
 
 MAX_LOGINS_BYTES: Final = 1 << 20
 STALL_SECONDS: Final = 600.0
@@ -111,7 +112,7 @@ class _Logins(msgspec.Struct, rename="camel"):
 
 def _read_logins(path: Path) -> _Logins:
     try:
-        content = read_text_file(path, MAX_LOGINS_BYTES) if path.exists() else b""
+        content = read_text_file(path, MAX_LOGINS_BYTES) if paths.exists(path) else b""
         return msgspec.json.decode(content.strip() or b"{}", type=_Logins)
     except (OSError, TextFileError, msgspec.DecodeError, UnicodeDecodeError) as error:
         raise PullFailed(f"the credentials in {path} cannot be read: {error}") from None

@@ -19,6 +19,7 @@ from slimjobs.core.orchestrators.containers.services import ComposeServices
 from slimjobs.core.orchestrators.process import runner, states
 from slimjobs.core.orchestrators.process.run_drivers import RunnerContext, RunnerSettings
 from slimjobs.core.orchestrators.process.store import ObjectStore
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import Volume, sync_directory
 
 _LATE_CREATION_SECONDS: Final = 1.0
@@ -69,7 +70,7 @@ async def open_container_runner(
 
 async def remove_containers(directory: Path, environment: Mapping[str, str]) -> None:
     """Kill and remove the containers of this directory's runner, which has closed for good. Raises `EngineError`."""
-    if not (directory / "id").exists():
+    if not paths.exists(directory / "id"):
         return
     client, label = engine.Engine(engine.socket_path(environment)), await trio.to_thread.run_sync(runner_id, directory)
     for pause in (0, _LATE_CREATION_SECONDS):
@@ -85,7 +86,7 @@ def runner_id(directory: Path) -> str:
     remove the original's containers.
     """
     path = directory / "id"
-    if not (path.exists() and path.stat().st_size):
+    if not (paths.exists(path) and path.stat().st_size):
         with path.open("w") as file:
             file.write(uuid.uuid4().hex)
             file.flush()

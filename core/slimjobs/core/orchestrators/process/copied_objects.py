@@ -12,11 +12,12 @@ from pathlib import Path
 from slimjobs.core.orchestrators.process import states
 from slimjobs.core.orchestrators.process.files import ObjectFiles
 from slimjobs.core.orchestrators.process.reserve import Reserve
+from slimjobs.eventlog import paths
 
 
 def abandon_objects(directory: Path) -> None:
     """Fail the active objects of the runner with this directory, durably. Raises `DamagedObject`, OSError."""
-    if not (directory / "objects").is_dir():
+    if not paths.is_dir(directory / "objects"):
         return
     files = ObjectFiles(directory / "objects", Reserve(directory / "reserve"))
     for run in files.load():

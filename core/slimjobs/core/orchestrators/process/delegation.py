@@ -88,4 +88,4 @@ def _belongs_to_systemd(path: str) -> bool:
 
 def _has_swap() -> bool:
     swaps = Path("/proc/swaps")
-    return swaps.exists() and len(swaps.read_bytes().splitlines()) > 1
+    return os.path.exists(swaps) and len(swaps.read_bytes().splitlines()) > 1

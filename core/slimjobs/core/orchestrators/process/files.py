@@ -18,6 +18,7 @@ from slimjobs.core.job_context import NOTIFICATION_VARIABLES
 from slimjobs.core.orchestrators.errors import DamagedObject
 from slimjobs.core.orchestrators.process.reserve import Reserve
 from slimjobs.core.orchestrators.process.states import RunObject
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.events.levels import canonical
 from slimjobs.eventlog.storage.files import (
     OUT_OF_SPACE,
@@ -55,7 +56,7 @@ class ObjectFiles:
 
     def recreate_directory(self) -> bool:
         """Create the directory again if it was deleted, and return whether it was. Raises OSError."""
-        if self._directory.exists():
+        if paths.exists(self._directory):
             return False
         make_directory(self._directory, PRIVATE_DIRECTORY_MODE)
         return True

@@ -97,7 +97,7 @@ def verify(
     """
     with archive_errors():
         keys, private = archive_keys.read_keys(key_file)
-        if Path(archive).is_file():
+        if os.path.isfile(archive):  # otherwise, the archive's store reports any error
             if since or directory or save or index:
                 raise click.UsageError("--since, --directory, --index and --save need an archive, not a proof.")
             _verify_proof(Path(archive), keys, as_json)

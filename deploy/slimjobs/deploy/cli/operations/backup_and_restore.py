@@ -30,6 +30,7 @@ from slimjobs.deploy.cli.client import connect, read_json
 from slimjobs.deploy.cli.sources.event_log import LOG_ERRORS, open_replayer, retry_if_compacted
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.events.queues import PoolPaused
 from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
 from slimjobs.eventlog.plural import plural
@@ -78,7 +79,7 @@ def back_up(directory: Path, file: Path | None, *, dry_run: bool, as_json: bool)
 
 # Write into a device or pipe, and follow a symbolic link: an atomic rename would replace them with a regular file.
 def _write(file: Path, content: Iterable[bytes]) -> None:
-    if file.exists() and not file.is_file():
+    if paths.exists(file) and not paths.is_file(file):
         with file.open("wb") as stream:
             stream.writelines(content)
     else:
@@ -100,7 +101,7 @@ def _read_state(directory: Path) -> State:
 
 # A nightly backup still runs after the log was lost, and must not overwrite the only copy of the schedules.
 def _check_replaceable(file: Path, head: BackupHead, restored: BackupRestored | None) -> None:
-    if not file.is_file():
+    if not paths.is_file(file):
         return
     try:
         with file.open("rb") as stream:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from slimjobs.core.node.history import api
 from slimjobs.core.node.history.store import schema
+from slimjobs.eventlog import paths
 
 
 class ReadConnections:
@@ -24,7 +25,11 @@ class ReadConnections:
     @contextmanager
     def borrow(self) -> Iterator[sqlite3.Connection]:
         """A connection for the block, which is closed if the block raises. Raises `HistoryUnavailable`."""
-        if not self._path.exists():  # a kept connection would still read the removed file
+        try:
+            is_removed = not paths.exists(self._path)
+        except OSError as error:
+            raise api.HistoryUnavailable(f"The history cannot be opened: {error.strerror}.") from error
+        if is_removed:  # a kept connection would still read the removed file
             raise api.HistoryDamaged("The history cannot be opened: its file was removed.")
         try:
             connection = self._idle.pop()

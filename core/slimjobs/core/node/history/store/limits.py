@@ -22,6 +22,7 @@ from slimjobs.core.node.history.store.name_index import add_name_index, has_name
 from slimjobs.core.node.history.store.schema import PAGE_BYTES, store_bytes, wal_of
 from slimjobs.core.node.history.store.trimming import trim_by_age, trim_by_size
 from slimjobs.core.node.history.store.writer import BATCH_BYTES, HistoryWriter, LogSource
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume, open_file
 from slimjobs.eventlog.storage.retention import UNCOUNTED_STORE_BYTES, Retention
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
@@ -102,7 +103,7 @@ class BoundedWriter(HistoryWriter):
     """The writer of a node's store, which keeps within the node's limits. Also raises `NoSpace`."""
 
     def __init__(self, path: Path, log: LogSource, retention: Retention) -> None:
-        if not path.exists() and _spare_bytes(log.files.volume()) < MIN_STORE_BYTES:
+        if not paths.exists(path) and _spare_bytes(log.files.volume()) < MIN_STORE_BYTES:
             raise NoSpace
         super().__init__(path, log)
         self._path, self._wal_path, self._ballast_path = path, wal_of(path), ballast_of(path)
@@ -117,7 +118,7 @@ class BoundedWriter(HistoryWriter):
 
         Raises `NoSpace` and `StoreDisplaced`.
         """
-        if not self._path.exists():
+        if not paths.exists(self._path):
             raise FileNotFoundError("its file was removed")
         if self._yield_to_log(node):
             return True

@@ -19,6 +19,7 @@ import msgspec
 
 from slimjobs.core.node.history.store.migrations import FIRST_VERSION, is_known
 from slimjobs.core.node.history.store.name_index import CREATE_NAME_INDEX
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import ParameterType
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunSucceeded
@@ -147,7 +148,7 @@ _DAMAGE_TEXTS: Final = ("no such table", "no such column", "no such index", "uns
 
 def open_for_writing(path: Path) -> sqlite3.Connection:
     """Open the file, and create it if it is missing or empty. The connection may move between threads."""
-    if not path.exists():  # closing a descriptor of a file in use would release SQLite's locks on it
+    if not paths.exists(path):  # closing a descriptor of a file in use would release SQLite's locks on it
         _resume_set_aside(path)
         remove_store(path)
         os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE))
@@ -314,7 +315,7 @@ def set_aside_store(path: Path) -> None:
     taken = set_aside_folders(path.parent)
     names = (name for number in count(1) if (name := f"{SET_ASIDE_PREFIX}{number}") not in taken)
     folders = (f"{name}{TEMPORARY_SUFFIX}" for name in names)
-    _move_files(path, next(folder for folder in folders if not (path.parent / folder / path.name).exists()))
+    _move_files(path, next(folder for folder in folders if not paths.exists(path.parent / folder / path.name)))
 
 
 def _resume_set_aside(path: Path) -> None:
@@ -326,7 +327,7 @@ def _resume_set_aside(path: Path) -> None:
 def _move_files(path: Path, temporary_folder: str) -> None:
     directory = DirectoryOnDisk(path.parent)
     for file in map(Path, _files(path)):
-        if file.exists():
+        if paths.exists(file):
             directory.move_into(temporary_folder, file.name)
     directory.rename(temporary_folder, temporary_folder.removesuffix(TEMPORARY_SUFFIX))
     directory.sync_names()

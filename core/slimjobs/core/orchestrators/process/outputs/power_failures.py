@@ -16,6 +16,7 @@ from slimjobs.core.orchestrators.process.outputs.directory import Outputs, times
 from slimjobs.core.orchestrators.process.outputs.reading import Marks
 from slimjobs.core.orchestrators.process.outputs.tracks import RingFile
 from slimjobs.core.orchestrators.process.states import RunObject
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import write_atomically
 
 _BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
@@ -26,7 +27,7 @@ def detecting_power_failures(file: Path, outputs: Outputs, objects: Iterable[Run
     """Put this around the life of a runner. Blocks. A disk that fails does not keep the runner from starting."""
     with suppress(OSError):
         boot_id = _BOOT_ID.read_bytes()
-        if file.exists() and file.read_bytes() != boot_id:
+        if paths.exists(file) and file.read_bytes() != boot_id:
             for run in objects:
                 if run.running:
                     _mark(outputs.path(run.uid, run.last_attempt), outputs.max_bytes)
@@ -38,8 +39,8 @@ def detecting_power_failures(file: Path, outputs: Outputs, objects: Iterable[Run
 
 def _mark(text: Path, limit: int) -> None:
     for path in (text, times := times_path(text)):
-        if path.exists() and not RingFile(path).has_header():
+        if paths.exists(path) and not RingFile(path).has_header():
             path.unlink()
-    flags = Marks(RingFile(times)).flags if times.exists() else 0
+    flags = Marks(RingFile(times)).flags if paths.exists(times) else 0
     with closing(TimedOutput(bytes(text), bytes(times), limit, flags=flags)) as output:
         output.add_flags(HAS_LOSS | LOST_POWER)

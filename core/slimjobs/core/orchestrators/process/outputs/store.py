@@ -29,6 +29,7 @@ from slimjobs.core.orchestrators.process.outputs.schema import (
 )
 from slimjobs.core.orchestrators.process.outputs.tracks import CHUNK_BYTES, Extent, Track, read_range
 from slimjobs.core.ports.output import DISK
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import OUT_OF_SPACE, PRIVATE_FILE_MODE, Volume, sync_directory
 
 _log = structlog.get_logger("slimjobs.runner")
@@ -172,7 +173,7 @@ class OutputStore:
 
     def select(self, query: str, values: tuple[object, ...]) -> list[Any]:
         with self._lock:
-            if not self._path.exists():
+            if not paths.exists(self._path):
                 return []
             with self._transaction() as db:
                 return db.execute(query, values).fetchall()
@@ -253,14 +254,14 @@ class OutputStore:
 
     def _finish_repair(self) -> None:
         """Put the copy in place or remove it. It is complete if the damaged file has been renamed."""
-        if self._path.exists():
+        if paths.exists(self._path):
             self._copy_path.unlink(missing_ok=True)
-        elif self._copy_path.exists():
+        elif paths.exists(self._copy_path):
             self._copy_path.rename(self._path)
             sync_directory(self._path.parent)
 
     def _connect(self) -> sqlite3.Connection:
-        if not self._path.exists():
+        if not paths.exists(self._path):
             self.close()
             self._path.touch(PRIVATE_FILE_MODE)
         if self._connection is None:

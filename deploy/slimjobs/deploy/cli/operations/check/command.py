@@ -160,7 +160,7 @@ def _check_files(files: Sequence[Path], orchestrator: OrchestratorKind | None) -
         problems = [str(each) if each.file else f"{prefix}{each}" for each in result.problems]
         if result.configuration is not None:
             found.configurations.append((prefix, result.configuration))
-        elif file.is_dir():
+        elif os.path.isdir(file):
             found.problems += problems
         elif not is_manifest(texts[0]):
             found.problems += [f"{prefix}{each}" for each in _other_format(texts[0])] or problems

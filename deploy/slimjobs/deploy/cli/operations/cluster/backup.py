@@ -22,6 +22,7 @@ from slimjobs.deploy.cli.arguments.options import FileName, client_options
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, sync_directory
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.views import HistoryStart
@@ -71,7 +72,7 @@ def back_up_cluster(url: str, file: Path, as_json: bool) -> None:
 
 
 def _save(url: str, file: Path) -> tuple[BlockReader, HistoryStart]:
-    if file.exists() and not file.is_file():
+    if paths.exists(file) and not paths.is_file(file):
         raise CommandError(ExitCode.USAGE, f"{file} is not a regular file; to write into a pipe, use '-'")
     temporary = file.with_name(f".{file.name}{TEMPORARY_SUFFIX}")
     with _exclusive(temporary) as target:

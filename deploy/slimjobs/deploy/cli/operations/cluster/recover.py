@@ -24,6 +24,7 @@ from slimjobs.deploy.cli.operations.cluster.ownership import as_owner_of
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import RUNNER_FOLDER, DirectoryUnusable, prepare_directory
 from slimjobs.deploy.server.process import ExitCodes
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.events.record import UnreadableRecord
 from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.storage.errors import DirectoryLocked, NewerFormat, OutOfSpace, StorageError
@@ -121,7 +122,7 @@ def _from_directory(settings: Settings, is_confirmed: bool) -> Recovered:
             "be lost.",
             "If those nodes are lost for good, confirm with --yes. Nothing was changed.",
         )
-    if not settings.directory.exists():
+    if not paths.exists(settings.directory):
         raise CommandError(
             ExitCode.FAILED, f"{settings.directory} does not exist; set SlimData__Directory to the directory of the log"
         )

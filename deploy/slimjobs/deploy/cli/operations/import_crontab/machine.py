@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.cron.zones import is_time_zone
 from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.eventlog import paths
 
 CRON_PATH: Final = "/usr/bin:/bin"
 
@@ -54,7 +55,7 @@ def machine_locale(etc: Path) -> tuple[tuple[str, str], ...]:
 def machine_zone(etc: Path) -> str | None:
     """The name of the zone in `localtime`, which is a link or a copy. The file `timezone` may be outdated."""
     localtime = etc / "localtime"
-    if not localtime.exists():
+    if not paths.exists(localtime):
         return "UTC"
     if is_time_zone(linked := str(localtime.resolve()).rpartition("/zoneinfo/")[2].removeprefix("posix/")):
         return linked

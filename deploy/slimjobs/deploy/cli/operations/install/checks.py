@@ -18,6 +18,7 @@ from slimjobs.deploy.cli.operations.install.package import REINSTALL
 from slimjobs.deploy.cli.operations.install.plan import Plan
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness, tree_weakness
 from slimjobs.deploy.cli.operations.install.units import search_path
+from slimjobs.eventlog import paths
 
 
 def problems_of(plan: Plan) -> Iterator[str]:
@@ -40,10 +41,10 @@ def content_problems(plan: Plan) -> Iterator[str]:
     Root reads these files, so the probes must have shown that the node may read them too.
     """
     home, settings = home_of(plan.node_user, plan.layout), plan.settings
-    if settings.access_token_file and (tokens := home / settings.access_token_file).is_file():
+    if settings.access_token_file and paths.is_file(tokens := home / settings.access_token_file):
         yield from AccessTokens(tokens).problems
     pair = [home / each for each in (settings.http_tls_certificate, settings.http_tls_key) if each]
-    if pair and all(each.is_file() for each in pair):
+    if pair and all(paths.is_file(each) for each in pair):
         from slimjobs.http.server import CertificateUnusable, ServerCertificate  # it takes long to import
 
         try:

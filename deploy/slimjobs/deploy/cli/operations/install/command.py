@@ -58,7 +58,7 @@ def install(
         raise click.UsageError("only one of FILE and --alert-url-file can be stdin.")
     if os.geteuid() != 0:
         raise CommandError(ExitCode.USAGE, "install needs root, also for its checks; run it with sudo")
-    if not layout.systemd_marker.is_dir():
+    if not os.path.isdir(layout.systemd_marker):
         raise CommandError(ExitCode.USAGE, "this machine does not run systemd; start `slimjobs serve` in another way")
     with nullcontext() if dry_run else _lock(layout):
         plan = _checked_plan(Request(file, user, alert_url_file, separate_users), layout)

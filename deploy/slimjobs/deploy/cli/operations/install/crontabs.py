@@ -16,6 +16,7 @@ from slimjobs.deploy.cli.operations.install.layout import Layout
 from slimjobs.deploy.cli.operations.install.steps import call
 from slimjobs.deploy.cli.sources.adapted_lines import without_adaptations
 from slimjobs.deploy.streams import print_stderr, printable
+from slimjobs.eventlog import paths
 from slimjobs.projections.runs.effective import effective
 
 _TIMES: Final = r"\s*(?:@\w+|[0-9*]\S*(?:\s+\S+){4})\s+"
@@ -95,7 +96,7 @@ def _edit_advice(user: str) -> str:
 
 
 def _text(file: Path) -> str:
-    return file.read_text(errors="replace") if file.is_file() else ""
+    return file.read_text(errors="replace") if paths.is_file(file) else ""
 
 
 def _scheduled_commands(configuration: Configuration) -> Iterator[tuple[str, Sequence[str]]]:

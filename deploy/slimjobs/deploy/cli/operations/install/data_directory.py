@@ -18,6 +18,7 @@ from slimjobs.deploy.cli.operations.install.layout import NODE, Layout
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness, pinned
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import LOCK, sync_directory
 from slimjobs.eventlog.storage.identity import IDENTITY
 
@@ -72,7 +73,7 @@ def data_steps(named: Path, layout: Layout) -> tuple[Path, list[MoveData | GiveF
             _count_foreign_entries(named, uid)
             steps.append(MoveData(named, directory))
         folder = layout.node_state if directory.is_relative_to(layout.node_state) else _own_folder(directory, layout)
-        status = folder.stat() if folder.exists() else None
+        status = folder.stat() if paths.exists(folder) else None
         is_private = status is not None and (status.st_uid, stat.S_IMODE(status.st_mode)) == (uid, 0o700)
         if (status and _count_foreign_entries(folder, uid)) or steps or not is_private:
             steps.append(GiveFolder(folder, layout.node_user))
@@ -82,11 +83,11 @@ def data_steps(named: Path, layout: Layout) -> tuple[Path, list[MoveData | GiveF
 
 
 def _check_move(source: Path, layout: Layout) -> None:
-    if source.is_symlink() or not source.is_dir():
+    if os.path.islink(source) or not paths.is_dir(source):
         raise _misplaced(f"{source} is a link or a file", layout)
-    if layout.data.exists() and any(layout.data.iterdir()):
+    if paths.exists(layout.data) and any(layout.data.iterdir()):
         raise OSError(f"both {source} and {layout.data} exist; move the one away that the node should not use")
-    if _mount_of(source) != _mount_of(next(each for each in (layout.data, *layout.data.parents) if each.exists())):
+    if _mount_of(source) != _mount_of(next(each for each in (layout.data, *layout.data.parents) if paths.exists(each))):
         raise _misplaced(f"{source} is in the jobs' folder, and on another volume than {layout.data}", layout)
 
 
@@ -95,7 +96,7 @@ def _own_folder(directory: Path, layout: Layout) -> Path:
     real = Path(os.path.realpath(directory))
     if weakness := path_weakness(directory.parent) or path_weakness(real.parent):
         raise _misplaced(f"{weakness}, so {directory} could be replaced", layout)
-    names = set(os.listdir(real)) - {LOCK, "lost+found"} if real.exists() else set()
+    names = set(os.listdir(real)) - {LOCK, "lost+found"} if paths.exists(real) else set()
     if real.is_relative_to(layout.state.resolve()) or (names and IDENTITY not in names):
         raise _misplaced(f"{directory} is also used for other files than the node's", layout)
     return real

@@ -12,6 +12,7 @@ from slimjobs.deploy.cli.installed.installation import MARK
 from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness
 from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.eventlog import paths
 
 _MOVE_OVER: Final = 'follow "Move over from your own units" in docs/operations/install.md'
 
@@ -19,7 +20,7 @@ _MOVE_OVER: Final = 'follow "Move over from your own units" in docs/operations/i
 def refuse_weak_places(layout: Layout) -> None:
     """Raises `CommandError` if another user could change the units or the settings, or redirect what root writes."""
     units = [layout.units / f"{name}{suffix}" for name in (NODE, RUNNER) for suffix in ("", ".d")]
-    paths = [
+    files = [
         layout.etc,
         layout.settings,
         layout.runner_settings,
@@ -29,7 +30,7 @@ def refuse_weak_places(layout: Layout) -> None:
         layout.needrestart,
         layout.state.parent,
     ]
-    if weakness := next(filter(None, map(path_weakness, paths)), None):
+    if weakness := next(filter(None, map(path_weakness, files)), None):
         raise CommandError(
             ExitCode.USAGE,
             f"{weakness}, but only root may change the service's files; correct that with chown or chmod",
@@ -82,7 +83,7 @@ def refuse_foreign_data(layout: Layout, variables: Mapping[str, str]) -> None:
     settings name a directory.
     """
     is_named = any(name.casefold() == "slimdata__directory" and value for name, value in variables.items())
-    if not is_named and layout.state.is_dir() and any(not name.startswith(".") for name in _names(layout.state)):
+    if not is_named and paths.is_dir(layout.state) and any(not name.startswith(".") for name in _names(layout.state)):
         raise CommandError(
             ExitCode.USAGE,
             f"{layout.state} has data that this command did not create; move it away, or to keep it, {_MOVE_OVER}",
@@ -98,4 +99,4 @@ def _drop_ins(layout: Layout) -> list[Path]:
 
 
 def _text(path: Path) -> str:
-    return path.read_text(errors="replace") if path.is_file() else ""
+    return path.read_text(errors="replace") if paths.is_file(path) else ""

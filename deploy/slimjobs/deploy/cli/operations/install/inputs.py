@@ -39,7 +39,7 @@ def read_configuration_files(path: Path, distrusted: int | None) -> dict[str, by
         return {path.name if is_read_in_folder(path.name) else "jobs.yaml" if is_yaml else "jobs.json": content}
     try:
         with pinned(path, distrusted) as folder, os.scandir(folder) as entries:
-            names = sorted(each.name for each in entries if is_read_in_folder(each.name) and not each.is_dir())
+            names = sorted(entry.name for entry in entries if is_read_in_folder(entry.name) and not entry.is_dir())
     except OSError as error:
         raise _unreadable(path, error) from None
     if not names:

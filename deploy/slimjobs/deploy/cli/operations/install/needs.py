@@ -11,6 +11,7 @@ from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.webhooks import Credential, http_webhooks
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.deploy.cli.operations.install.layout import Layout
+from slimjobs.eventlog import paths
 
 
 class Need(NamedTuple):
@@ -55,8 +56,8 @@ def configuration_needs(configuration: Configuration, names: Iterable[str], layo
 def originals(configuration: Configuration, source: Path, alert_url: Path | None, layout: Layout) -> Iterator[Need]:
     """The user's files with secrets of the node, of which the installation gets copies."""
     if source != layout.jobs and _has_secrets(configuration):
-        yield Need("list" if source.is_dir() else "read", source.absolute(), "the URL or secret of a webhook")
-    if alert_url is not None and alert_url.is_file() and alert_url.resolve() != layout.alert_url:
+        yield Need("list" if paths.is_dir(source) else "read", source.absolute(), "the URL or secret of a webhook")
+    if alert_url is not None and paths.is_file(alert_url) and alert_url.resolve() != layout.alert_url:
         yield Need("read", alert_url.resolve(), "the alert URL")
 
 
@@ -67,8 +68,8 @@ def _has_secrets(configuration: Configuration) -> bool:
 def trusted_certificates(variables: Mapping[str, str]) -> Iterator[Need]:
     """The private CAs with which the node verifies its webhooks. OpenSSL ignores a path that does not exist."""
     for name in ("SSL_CERT_FILE", "SSL_CERT_DIR"):
-        if (path := Path(variables.get(name, ""))).is_absolute() and path.exists():
-            yield Need("enter" if path.is_dir() else "read", path, name)
+        if (path := Path(variables.get(name, ""))).is_absolute() and paths.exists(path):
+            yield Need("enter" if paths.is_dir(path) else "read", path, name)
 
 
 def node_needs(configuration: Configuration, settings: Settings, home: Path) -> Iterator[Need]:
@@ -91,7 +92,7 @@ def node_needs(configuration: Configuration, settings: Settings, home: Path) -> 
 def folders_outside(home: Path, settings: Settings) -> Iterator[Need]:
     """The folders that a node with a user of its own needs outside its `home`."""
     if not settings.directory.is_relative_to(home):
-        yield Need("enter", next(filter(Path.exists, settings.directory.parents)), "above the data directory")
+        yield Need("enter", next(filter(paths.exists, settings.directory.parents)), "above the data directory")
     if settings.backup_directory and not (home / settings.backup_directory).is_relative_to(home):
         yield Need("write in", settings.backup_directory, "SlimData__BackupDirectory")
 

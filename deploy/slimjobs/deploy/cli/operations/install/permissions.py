@@ -18,6 +18,7 @@ from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER, Layout
 from slimjobs.deploy.cli.operations.install.needs import Need
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness, pinned
 from slimjobs.deploy.cli.operations.install.steps import FOLDER_MODE, SetAccess
+from slimjobs.eventlog import paths
 
 
 def adoption_steps(needs: Iterable[Need], layout: Layout, jobs_uid: int | None) -> Iterator[SetAccess]:
@@ -26,7 +27,7 @@ def adoption_steps(needs: Iterable[Need], layout: Layout, jobs_uid: int | None) 
     An archive from another machine leaves that machine's group ids, and a plain copy leaves root's. The group of the
     folder shows which id stood for `slimjobs`, so the folder itself must change after these steps.
     """
-    if not layout.etc.exists() or (former := layout.etc.stat().st_gid) == find_group(layout.group):
+    if not paths.exists(layout.etc) or (former := layout.etc.stat().st_gid) == find_group(layout.group):
         return
     named = {each for path in _changeable((need.path for need in needs), jobs_uid) for each in (path, *path.parents)}
     known, etc = {each.gr_gid for each in grp.getgrall()}, layout.etc.resolve()
@@ -78,13 +79,13 @@ def effective(steps: Iterable[SetAccess]) -> Iterator[SetAccess]:
             yield step
 
 
-def _changeable(paths: Iterable[Path], jobs_uid: int | None) -> dict[Path, os.stat_result]:
+def _changeable(named: Iterable[Path], jobs_uid: int | None) -> dict[Path, os.stat_result]:
     """The real paths of those files and folders that only root can replace, and to which no link of a job leads."""
     found = {}
-    for path in paths:
+    for path in named:
         with suppress(OSError, ValueError), pinned(path, jobs_uid) as name:
             real = name.readlink()
-            if (name.is_file() or name.is_dir()) and path_weakness(real.parent) is None:
+            if (paths.is_file(name) or paths.is_dir(name)) and path_weakness(real.parent) is None:
                 found[real] = name.stat()
     return found
 

@@ -27,6 +27,7 @@ from slimjobs.deploy.cli.operations.install.package import Package
 from slimjobs.deploy.cli.operations.install.steps import CopyConfiguration, MakePrivateFolder, Run, Step, WriteFile
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
+from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.identity import IDENTITY
 
 _PLAIN_WORD: Final = r"[A-Za-z0-9_/][A-Za-z0-9_./@+-]*"
@@ -124,7 +125,7 @@ def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
         *needs.node_needs(configuration, settings, home_of(node_user, layout)),
         *needs.trusted_certificates(variables),
     )
-    if not is_first and layout.runner.exists():
+    if not is_first and paths.exists(layout.runner):
         of_jobs += (Need("write in", layout.runner, "the runner's directory"),)
     plan = Plan(
         layout=layout,
@@ -150,7 +151,7 @@ def _with_single_user(plan: Plan) -> Plan:
     texts = units.single_user_unit_texts(layout, plan.package.program, plan.user, settings)
     steps = (*account_steps(plan.user, layout.group, layout), *plan.steps, *_service_steps(layout, texts))
     data = layout.state / settings.directory
-    folders = [Need("write in", data, "the data directory")] if data.exists() else []
+    folders = [Need("write in", data, "the data directory")] if paths.exists(data) else []
     return plan._replace(steps=steps, node_needs=(*plan.node_needs, *folders))
 
 
@@ -161,7 +162,7 @@ def _with_separate_users(plan: Plan, settings_text: str) -> Plan:
     start = layout.state if is_conversion or plan.is_first else layout.node_state
     named = Path(os.path.normpath(start / plan.settings.directory))
     directory, moves = data_steps(named, layout)
-    if is_conversion and not any((each / IDENTITY).exists() for each in (named, directory)):
+    if is_conversion and not any(paths.exists(each / IDENTITY) for each in (named, directory)):
         advice = f"put it back, or correct SlimData__Directory in {layout.settings}"
         raise CommandError(ExitCode.USAGE, f"{named} has no event log, so the node would begin an empty one; {advice}")
     settings = dataclasses.replace(plan.settings, directory=directory)

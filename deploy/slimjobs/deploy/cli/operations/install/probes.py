@@ -137,7 +137,7 @@ def _error_by_modes(need: Need, who: _Identity, planned: Mapping[Path, SetAccess
         granted = mode >> (6 if owner == who.uid else 3 if is_member else 0)
         if who.uid != 0 and granted & wanted != wanted:
             return _DENIED
-    return os.strerror(errno.EISDIR) if need.verb == "read" and need.path.is_dir() else ""
+    return os.strerror(errno.EISDIR) if need.verb == "read" and os.path.isdir(need.path) else ""
 
 
 def _run_probe(plan: Plan, who: _Identity, paths: Sequence[tuple[str, str]]) -> list[str]:
@@ -182,7 +182,7 @@ def _remedy(plan: Plan, who: _Identity, need: Need) -> str:
     layout, is_node = plan.layout, who.user == plan.layout.node_user
     if plan.is_separated and not is_node and need.path.is_relative_to(layout.jobs):
         return f"only the node can read {layout.jobs}; move the files that jobs need to {layout.etc}"
-    if need.verb == "read" and need.path.parent in (layout.etc, layout.jobs) and not need.path.is_symlink():
+    if need.verb == "read" and need.path.parent in (layout.etc, layout.jobs) and not os.path.islink(need.path):
         if need.path == layout.tokens and plan.is_separated:
             return "give the job a token of its own, in a secret file"
         path = shlex.quote(str(need.path))

@@ -11,6 +11,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final
 
+from slimjobs.eventlog import paths
+
 _MAX_LINKS: Final = 40
 
 
@@ -81,10 +83,10 @@ def walk(roots: Iterable[Path]) -> Iterator[tuple[Path, os.stat_result | None]]:
         yield path, status
         if status is None:
             path = Path(os.path.realpath(path))
-        if path not in seen and (path.is_dir() if status is None else stat.S_ISDIR(status.st_mode)):
+        if path not in seen and (paths.is_dir(path) if status is None else stat.S_ISDIR(status.st_mode)):
             seen.add(path)
             with os.scandir(path) as entries:
-                pending += ((Path(each), None if each.is_symlink() else each.stat()) for each in entries)
+                pending += ((Path(entry), None if entry.is_symlink() else entry.stat()) for entry in entries)
 
 
 def _weakness(path: Path, status: os.stat_result, *, may_be_shared: bool = False) -> str | None:

@@ -86,7 +86,9 @@ def _has_connection(socket: Path) -> bool:
 
 def _socket_table(name: str) -> list[list[str]]:
     table = Path("/proc/net", name)
-    return [line.split() for line in table.read_text(errors="replace").splitlines()[1:]] if table.exists() else []
+    if not os.path.exists(table):
+        return []
+    return [line.split() for line in table.read_text(errors="replace").splitlines()[1:]]
 
 
 def _not_ready(summary: str, unit: str) -> CommandError:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import socket
 from collections.abc import Mapping
@@ -70,8 +71,8 @@ def missing_defaults(variables: Mapping[str, str], layout: Layout) -> str:
 
 def can_enforce_resources(layout: Layout) -> bool:
     """Whether the runner would accept the control group that systemd delegates to it."""
-    has_swap = layout.swaps.exists() and len(layout.swaps.read_bytes().splitlines()) > 1
-    limits_swap = (layout.cgroups / "system.slice/memory.swap.max").exists()
+    has_swap = os.path.exists(layout.swaps) and len(layout.swaps.read_bytes().splitlines()) > 1
+    limits_swap = os.path.exists(layout.cgroups / "system.slice/memory.swap.max")
     return set(CONTROLLERS) <= set(read(str(layout.cgroups), "cgroup.controllers")) and (limits_swap or not has_swap)
 
 

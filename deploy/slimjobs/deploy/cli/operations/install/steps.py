@@ -10,6 +10,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
+from slimjobs.eventlog import paths
+
 FOLDER_MODE: Final = 0o2750
 """New files inherit the group, so the services can read what the administrator adds."""
 
@@ -94,7 +96,7 @@ class CopyConfiguration(NamedTuple):
 
     def apply(self) -> None:
         unfinished = _unfinished(self.path)
-        if unfinished.exists():
+        if paths.exists(unfinished):
             shutil.rmtree(unfinished)
         MakePrivateFolder(unfinished, self.group).apply()
         for name, content in self.files.items():

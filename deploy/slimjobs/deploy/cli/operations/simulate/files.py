@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -39,7 +40,7 @@ def read_files(files: Sequence[Path]) -> SimulatedFiles:
     configurations, manifests = [], ManifestCheck()
     for file in files:
         texts = read_argument(file)
-        if not file.is_dir() and is_manifest(texts[0]) and read_texts(texts).configuration is None:
+        if not os.path.isdir(file) and is_manifest(texts[0]) and read_texts(texts).configuration is None:
             manifests.add(texts[0].decoded(), display_name(file))
         else:
             configurations.append((display_name(file), parse_argument(file, texts)))

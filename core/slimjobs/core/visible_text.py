@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from typing import Final
+lazy import unicodedata
 
 # Compiled on first use: few texts need them.
 _NOT_PLAIN: Final = "[^ -~]"
@@ -22,8 +23,6 @@ def visible(text: str) -> str:
             return character
         if "\ud800" <= character <= "\udfff":
             return f"\\u{ord(character):04x}"
-        import unicodedata
-
         name = _NAMES.get(character) or unicodedata.name(character, "")
         return f"<U+{ord(character):04X}{name and ' '}{name}>"
 

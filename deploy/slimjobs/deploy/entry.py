@@ -7,14 +7,13 @@ import signal
 import sys
 
 from slimjobs.deploy.exits import ExitCode
+lazy from slimjobs.deploy.cli.main import main as run
 
 
 def main() -> None:
     """Run the command line. An interrupted command ends without a message."""
     sys.unraisablehook = _exit_on_ignored_interrupt
     try:
-        from slimjobs.deploy.cli.main import main as run
-
         run()
     except KeyboardInterrupt:
         sys.exit(ExitCode.INTERRUPTED)

@@ -50,6 +50,7 @@ from slimjobs.http.server.adapter import HAS_WHOLE_BODY, IS_LATE, SAFE_METHODS
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, BodyBudget, BufferedBody
 from slimjobs.http.server.client_stream import CLIENT_STREAM
 from slimjobs.http.short_way import ShortWay
+lazy from slimjobs.http.openapi.document import document
 
 # Health checks come from any address, and are exempt from the rate limit.
 PROBES: Final = frozenset({"/health", "/ready"})
@@ -92,9 +93,7 @@ def create_app(
 
 
 def _openapi_document() -> bytes:
-    from slimjobs.http.openapi.document import document  # loaded on demand: few nodes are ever asked for it
-
-    return document()
+    return document()  # only this call imports its module
 
 
 class Application:

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager
 from itertools import product
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 import trio
@@ -44,9 +44,7 @@ from slimjobs.http.reads.sharing import CACHE_BYTES, SharedReads
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.views import RunDetail
-
-if TYPE_CHECKING:
-    from slimjobs.core.node.access.tokens import AccessTokens
+lazy from slimjobs.core.node.access.tokens import AccessTokens
 
 MAX_CONCURRENT_VIEWS: Final = 4
 """How many queries with a potentially large result run at once for internal callers; the same for external ones."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping, Sequence
-from itertools import islice
+from itertools import batched
 from operator import setitem
 from typing import Any, Final
 
@@ -29,9 +29,7 @@ def no_change(state: State, event: Event) -> None:
 
 def in_batches[Row](rows: Iterable[Row]) -> Iterator[Sequence[Row]]:
     """Groups small rows into blocks. Encoding them one by one would block the event loop for much longer."""
-    remaining = iter(rows)
-    while block := list(islice(remaining, _BLOCK_ROWS)):
-        yield block
+    return batched(rows, _BLOCK_ROWS, strict=False)
 
 
 def one_per_block[Row](rows: Iterable[Row]) -> Iterator[Sequence[Row]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from typing import Final
+lazy import difflib
 
 _QUALIFIER: Final = "milli|minute|hour|day|week|ms$|[kmg]i?b$|^min|^max|^no|^dis|^deny"
 
@@ -15,8 +16,6 @@ def nearest(word: str, known: Iterable[str]) -> str | None:
     Similar means a `difflib` ratio of at least 0.75, or of 0.6 if letters are only missing or only added. A word with
     another unit, bound or number is not similar: `TtlMinutes` is no typo of `TtlSeconds`.
     """
-    import difflib  # only errors need it, so an idle node saves its memory
-
     by_folded = {candidate.casefold(): candidate for candidate in known}
     # A typo is about as long as what was meant. The bound keeps a hostile key from costing quadratic time.
     word = word.casefold()[:100]

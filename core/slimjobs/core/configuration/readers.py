@@ -19,6 +19,7 @@ from slimjobs.core.configuration.key_places import TOP_LEVEL, places_of
 from slimjobs.core.configuration.nearest import did_you_mean, is_typo
 from slimjobs.core.json.credentials import holds_variables, is_hidden_key
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonNumber, printable, to_builtins
+lazy from slimjobs.core.configuration.command_lines import expected_array
 
 MAX_INTEGER: Final = 2**31 - 1  # Kubernetes stores counts and seconds as int32
 MAX_TEXT_BYTES: Final = 128 * 1024 - 1  # the longest argument or variable that Linux accepts (MAX_ARG_STRLEN)
@@ -191,8 +192,6 @@ def read_text(location: JsonLocation) -> str | None:
 def read_arguments(location: JsonLocation, *, is_command: bool = False) -> tuple[str, ...] | None:
     """An array of arguments. For a command line in the configuration, the error shows the equivalent array."""
     if type(location.value) is str and not location.document.is_body:
-        from slimjobs.core.configuration.command_lines import expected_array
-
         siblings = () if location.parent is None else location.parent.value
         keys = {key.lower() for key, each in siblings if each} if isinstance(siblings, JsonMembers) else set()
         location.expected(

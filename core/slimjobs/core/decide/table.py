@@ -18,6 +18,8 @@ from slimjobs.core.decide.schedules import addition, make_up, management, patche
 from slimjobs.core.decide.schedules.room import is_half_full, with_half_of_keys
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
+lazy from slimjobs.core.decide.runs.missing import decide_retry
+lazy from slimjobs.core.decide.runs.receivers import forbid_forgery
 
 
 class CommandSpec[C: commands.Command](msgspec.Struct, frozen=True):
@@ -86,8 +88,6 @@ def _unless_forged(
     """The decision, unless it accepts new input that forges a notification."""
     if not (isinstance(decision, Decision) and decision.events) or caller.is_admin or not ctx.leader.receivers():
         return decision
-    from slimjobs.core.decide.runs.receivers import forbid_forgery  # most nodes never need it
-
     return forbid_forgery(ctx.state, requests, ctx.leader.receivers()) or decision
 
 
@@ -115,9 +115,7 @@ def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) ->
 
 
 def _decide_retry_missing(command: commands.RetryMissing, ctx: DecisionContext) -> Decision | Refusal:
-    from slimjobs.core.decide.runs.missing import decide_retry  # most nodes never need it
-
-    return decide_retry(command, ctx)
+    return decide_retry(command, ctx)  # a row that named it would import its module
 
 
 def _decide_restore(command: commands.RestoreBackup, ctx: DecisionContext) -> Decision | Refusal:

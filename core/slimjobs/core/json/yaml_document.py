@@ -19,6 +19,7 @@ from slimjobs.core.json.offsets import Offsets, OffsetTable
 from slimjobs.core.json.relaxed import MAX_DEPTH, RelaxedDocument, StopParsing
 from slimjobs.core.json.yaml_scalars import NULLS, kubectl_value
 from slimjobs.core.visible_text import visible
+lazy from slimjobs.core.json.yaml_tabs import parse_with_tabs
 
 MIN_VALUE_SIZE: Final = 16
 """When an alias is expanded, each value counts as at least this many characters.
@@ -54,8 +55,6 @@ class YamlDocument(RelaxedDocument):
             self.problems, self.advice, self._reported = [], [], set()
             self.size, self.values, self.unlisted = len(text), 0, 0
             self.offset_table = OffsetTable()
-        from slimjobs.core.json.yaml_tabs import parse_with_tabs  # few files need it
-
         return _Builder(text, self, parse_with_tabs(text, _LOADER, self.count_value)).build()[:2]
 
     def typed_value(self, location: tree.JsonLocation) -> tree.JsonValue:

@@ -7,6 +7,7 @@ its results are spread over several groups.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import batched
 from typing import Final
 
 from slimjobs.core.work.pieces import ReadRun, RunRecord, earlier_runs, has_succeeded, runs_of_piece
@@ -40,7 +41,7 @@ def result_runs(
         first = earlier
     ids = list_items(first["Id"])
     is_complete = len(ids) == first["Progress"]["Total"] and (not first["RetryOf"] or bool(read(first["RetryOf"])))
-    for batch in _batches(ids[::-1]):
+    for batch in batched(reversed(ids), BATCH_RUNS, strict=False):
         runs = _Prefetched(read, read_batch)
         if first is group:
             runs.fetch(batch)
@@ -64,7 +65,7 @@ class _Prefetched:
         self._runs: dict[str, RunRecord] = {}
 
     def fetch(self, ids: Sequence[str]) -> None:
-        for batch in _batches(ids):
+        for batch in batched(ids, BATCH_RUNS, strict=False):
             for run in self._read_batch(batch):
                 self._runs.setdefault(run["Id"], run)
 
@@ -84,10 +85,6 @@ class _Prefetched:
         """
         run = self._runs.get(run_id)
         return self._read(run_id) if run is None or (run["Partial"] and run.get("Result") is None) else run
-
-
-def _batches(ids: Sequence[str]) -> Iterator[Sequence[str]]:
-    return (ids[start : start + BATCH_RUNS] for start in range(0, len(ids), BATCH_RUNS))
 
 
 def _repetition(item: RunRecord, group: RunRecord, read: ReadRun) -> RunRecord | None:

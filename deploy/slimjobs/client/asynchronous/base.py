@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Final
+lazy import logging
 
 from .. import arguments, transport, values
 from ..arguments import (
@@ -129,6 +130,4 @@ def key_header(key: Text | None) -> Mapping[str, str]:
 
 
 def log_warning(message: str) -> None:
-    import logging  # the command line has its own messages, and starts faster without this module
-
     logging.getLogger("slimjobs.client").warning(message)

@@ -11,6 +11,8 @@ import signal
 import sys
 import threading
 
+lazy from slimjobs.deploy.cli import main as cli
+
 
 def main() -> None:
     """Run a command in a directory. Both are on the command line, the directory first."""
@@ -22,8 +24,6 @@ def main() -> None:
     threading.Thread(target=_die_on_eof, args=(pipe,), daemon=True).start()
     os.chdir(directory)
     sys.argv = ["slimjobs", *command]
-    from slimjobs.deploy.cli import main as cli  # after the thread has started, since this import takes a while
-
     cli.main()
 
 

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import structlog
 
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.deploy.streams import waiting_for_stderr
-
-if TYPE_CHECKING:
-    from slimjobs.core.node.access.tokens import AccessTokens
+lazy from slimjobs.core.node.access.tokens import AccessTokens
 
 WAIT_SECONDS: Final = 2.0
 """How long the start may wait for the reader of stderr. A pipe holds the messages of only about 400 names."""

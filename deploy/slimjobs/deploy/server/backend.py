@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import trio
 
@@ -17,11 +17,16 @@ from slimjobs.core.ports import Authenticator, Discovery, NullAuthenticator, Orc
 from slimjobs.deploy.server.directory import RUNNER_FOLDER, lock_directory
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.histogram import Histogram
-
-if TYPE_CHECKING:
-    from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
-    from slimjobs.core.orchestrators.kubernetes.runs.patch_right import PatchRight
-    from slimjobs.core.orchestrators.kubernetes.runs.stripped_gates import StrippedGates
+lazy from slimjobs.core.orchestrators.abilities import CONTAINERS
+lazy from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, open_api
+lazy from slimjobs.core.orchestrators.kubernetes.callers.authenticator import open_authenticator
+lazy from slimjobs.core.orchestrators.kubernetes.discovery.discovery import open_discovery
+lazy from slimjobs.core.orchestrators.kubernetes.runs.jobs import open_jobs
+lazy from slimjobs.core.orchestrators.kubernetes.runs.patch_right import PatchRight
+lazy from slimjobs.core.orchestrators.kubernetes.runs.stripped_gates import StrippedGates
+lazy from slimjobs.core.orchestrators.kubernetes.status.ownership import Ownership
+lazy from slimjobs.core.orchestrators.shared import claim_runner, open_remote
+lazy from slimjobs.deploy.server.runner import open_own_runner
 
 
 class Backend(NamedTuple):
@@ -51,12 +56,6 @@ async def open_kubernetes(
     access: Access, namespace: str, installation: str, machine: Machine
 ) -> AsyncIterator[Backend]:
     """The backend for one namespace of a Kubernetes cluster."""
-    # Imported only here: it takes 0.7 MiB, which a node that runs processes saves.
-    from slimjobs.core.orchestrators.kubernetes.api_server.api import open_api
-    from slimjobs.core.orchestrators.kubernetes.callers.authenticator import open_authenticator
-    from slimjobs.core.orchestrators.kubernetes.discovery.discovery import open_discovery
-    from slimjobs.core.orchestrators.kubernetes.runs.jobs import open_jobs
-    from slimjobs.core.orchestrators.kubernetes.status.ownership import Ownership
 
     def chosen_pod(run: RunId) -> str | None:
         if (active := machine.state.active.get(run)) is None:
@@ -89,11 +88,6 @@ async def open_backend(
         async with open_kubernetes(access, settings.namespace, settings.installation or "", opened.machine) as backend:
             yield backend
         return
-
-    # Imported only here, for the same reason as Kubernetes above.
-    from slimjobs.core.orchestrators.abilities import CONTAINERS
-    from slimjobs.core.orchestrators.shared import claim_runner, open_remote
-    from slimjobs.deploy.server.runner import open_own_runner
 
     if settings.runner is not None:
         required = (CONTAINERS,) if settings.orchestrator is OrchestratorKind.DOCKER else ()

@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import structlog
 
@@ -20,10 +20,13 @@ from slimjobs.core.node.host import detect_environment
 from slimjobs.core.surroundings import POD_VARIABLE
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peering import RAFT_PORT
-
-if TYPE_CHECKING:
-    from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import Timeouts
-
+lazy from slimjobs.core.orchestrators.kubernetes.api_server.access import PodAccess
+lazy from slimjobs.core.orchestrators.kubernetes.api_server.api import open_api
+lazy from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import (
+    LookupTimeout,
+    Timeouts,
+    find_stateful_set,
+)
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
@@ -73,11 +76,6 @@ class _Lookup(NamedTuple):
 
 
 async def _stateful_set(name: str, settings: Settings, lookup: _Lookup) -> StatefulSet | None:
-    # Imported only here, since a node outside of a pod does not need it.
-    from slimjobs.core.orchestrators.kubernetes.api_server.access import PodAccess
-    from slimjobs.core.orchestrators.kubernetes.api_server.api import open_api
-    from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import LookupTimeout, find_stateful_set
-
     service_account, environment, namespace, timeouts = lookup
     if namespace is None:
         raise _unknown_peers_error(

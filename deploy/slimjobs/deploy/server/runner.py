@@ -34,6 +34,8 @@ from slimjobs.deploy.server.threads import waiting_for_threads
 from slimjobs.eventlog.storage.copies import noticing_copy
 from slimjobs.eventlog.storage.errors import DirectoryLocked
 from slimjobs.eventlog.storage.files import LOCK, Volume
+lazy from slimjobs.core.orchestrators.containers.own_container import own_container_id
+lazy from slimjobs.core.orchestrators.containers.runner import open_container_runner
 
 DESCRIPTORS: Final = 4096
 """For connections, for output that is being read, and a few for each active job."""
@@ -90,10 +92,6 @@ def open_own_runner(
     options = runner_settings(settings)
     if settings.orchestrator is not OrchestratorKind.DOCKER:
         return open_runner(directory, options, lock_fd=lock_fd, volume=volume, closing=closing)
-    # Imported only here, to save the memory with other orchestrators.
-    from slimjobs.core.orchestrators.containers.own_container import own_container_id
-    from slimjobs.core.orchestrators.containers.runner import open_container_runner
-
     raise_descriptor_limit(DESCRIPTORS)  # a running container takes three
     own = own_container_id(Path("/proc/self/mountinfo").read_text(errors="replace"))
     return open_container_runner(directory, options, os.environ, own_container=own, volume=volume, closing=closing)

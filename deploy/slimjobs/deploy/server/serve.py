@@ -35,6 +35,7 @@ from slimjobs.eventlog.transport.tls import TlsUnusable
 from slimjobs.http.server import AddressUnavailable, CertificateUnusable
 from slimjobs.projections.fold import BrokenLog
 from slimjobs.projections.snapshot import UnreadableSnapshot
+lazy from slimjobs.deploy.server.volume import find_volume
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
@@ -118,8 +119,6 @@ async def _serve(settings: Settings, source: ConfigurationSource, service_accoun
         in_pod = POD_VARIABLE in os.environ  # a pod need not mount a service account
         volume_faults: tuple[AttentionEntry, ...] = ()
         if in_pod:
-            from slimjobs.deploy.server.volume import find_volume  # a node outside a pod does not need it
-
             settings, volume_faults = await find_volume(settings, os.environ, service_account)
         in_pod |= settings.orchestrator is OrchestratorKind.DOCKER and in_container()
         if isinstance(access, PodAccess):

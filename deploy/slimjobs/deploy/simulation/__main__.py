@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 from slimjobs.http.lean_imports import import_web_framework
+lazy from slimjobs.deploy.simulation.server import serve_parent
 
 
 def main(directory: Path, functions: socket.socket, steps: socket.socket) -> None:
@@ -17,8 +18,6 @@ def main(directory: Path, functions: socket.socket, steps: socket.socket) -> Non
         sys.exit(f"{directory} is not empty")
     try:
         import_web_framework()
-        from slimjobs.deploy.simulation.server import serve_parent
-
         serve_parent(directory, functions, steps)
     finally:
         shutil.rmtree(directory, ignore_errors=True)

@@ -5,9 +5,14 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
+lazy from prometheus_client.exposition import generate_latest
+lazy from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
+lazy from prometheus_client.metrics_core import Metric as Family
+lazy from prometheus_client.process_collector import ProcessCollector
+lazy from prometheus_client.registry import Collector
 
 from slimjobs.core.machine.requests.queries import ShowGauges
 from slimjobs.eventlog.storage.usage import Usage, usage_of
@@ -17,9 +22,6 @@ from slimjobs.http.metrics.samples import Durations, Sample, history_samples, li
 from slimjobs.http.metrics.table import METRICS, PREFIX, Metric, MetricType
 from slimjobs.http.responses import HttpResponse
 from slimjobs.projections.metrics.gauges import Gauges
-
-if TYPE_CHECKING:
-    from prometheus_client.metrics_core import Metric as Family
 
 TEXT: Final = b"text/plain; version=0.0.4; charset=utf-8"
 
@@ -77,11 +79,6 @@ def _usage(metrics: ProcessMetrics) -> Usage | None:
 
 def format_samples(samples: Sequence[Sample]) -> bytes:
     """The samples as text. Run it in a thread: a hundred definitions take some 100 ms."""
-    # A node has imported it already, without its own server. The library's own registry is unused.
-    from prometheus_client.exposition import generate_latest
-    from prometheus_client.process_collector import ProcessCollector
-    from prometheus_client.registry import Collector
-
     by_metric: dict[str, list[Sample]] = {}
     for sample in samples:
         by_metric.setdefault(sample.metric, []).append(sample)
@@ -96,8 +93,6 @@ def format_samples(samples: Sequence[Sample]) -> bytes:
 
 # Before version 0.26, prometheus-client fails on a label value that is not a string, such as an HTTP status.
 def _family(metric: Metric, samples: Sequence[Sample]) -> Family:
-    from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
-
     name = PREFIX + metric.name
     if metric.kind is MetricType.HISTOGRAM:
         histogram = HistogramMetricFamily(name, metric.help, labels=metric.labels)

@@ -26,7 +26,6 @@ CONNECTIONS, CONNECTIONS_PER_ADDRESS = "connections", "connections_per_address"
 EXTERNAL_REQUESTS, BODY, BATCH = "external_requests", "body_bytes", "batch_bytes"
 LONG_BODIES, LONG_RESPONSES, MEMORY = "long_bodies_bytes", "long_answers_bytes", "memory_bytes"
 
-_NO_CALLS: Final[Mapping[tuple[str, str], Histogram]] = {}
 _TOO_LARGE: Final = 413
 
 
@@ -55,7 +54,7 @@ class ProcessMetrics:
         self,
         limits: Limits | None = None,
         syncs: Histogram | None = None,
-        calls: Mapping[tuple[str, str], Histogram] = _NO_CALLS,
+        calls: Mapping[tuple[str, str], Histogram] = frozendict(),
         directory: Path | None = None,
         volume: Callable[[], Volume] | None = None,
         memory: MemoryBudget | None = None,

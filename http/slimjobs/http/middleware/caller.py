@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from slimjobs.core.ports import UNKNOWN_IDENTITY, CallerIdentity
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
-
-if TYPE_CHECKING:
-    from slimjobs.core.node.access.tokens import Credential
+lazy from slimjobs.core.node.access.tokens import Credential
 
 
 class Caller(msgspec.Struct, frozen=True):

@@ -35,7 +35,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 import msgspec
 import structlog
@@ -48,9 +48,7 @@ from slimjobs.http.middleware import proxies
 from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.middleware.origins import is_cross_origin
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
-
-if TYPE_CHECKING:
-    from slimjobs.core.node.access.tokens import AccessTokens
+lazy from slimjobs.core.node.access.tokens import AccessTokens
 
 Network = IPv4Network | IPv6Network
 Headers = Mapping[bytes, bytes]

@@ -30,6 +30,7 @@ from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, RESPONSE_BUDGET_BY
 from slimjobs.http.server.client_stream import ClientStream
 from slimjobs.http.server.response_encoder import closing_response
 from slimjobs.http.server.tls import ServerCertificate
+lazy from slimjobs.http.server.adapter_http2 import Http2Connection
 
 BACKLOG: Final = 1024
 ACCEPT_BATCH: Final = 64  # bounded, so that a flood of connections does not hold up the open ones
@@ -331,8 +332,6 @@ class Server:
             client.abort()
             return
         if protocol == "h2":
-            from slimjobs.http.server.adapter_http2 import Http2Connection
-
             await Http2Connection(self._context, client).serve()
         else:
             await serve_http1(self._context, client)

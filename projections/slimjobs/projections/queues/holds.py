@@ -9,15 +9,13 @@ from __future__ import annotations
 
 from bisect import bisect_right, insort
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final, TypeGuard
+from typing import Final, TypeGuard
 
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.queues import PoolHoldEnded
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.state import EVERY_QUEUE, LoggedEvent, PoolHolds, Queue, State
-
-if TYPE_CHECKING:
-    from slimjobs.projections.history.views import HistoryRunEvent
+lazy from slimjobs.projections.history.views import HistoryRunEvent
 
 HOLDS_LEVEL: Final = 5
 

@@ -16,6 +16,7 @@ from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.json.tree import printable
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.projections.runs.effective import effective
+lazy from slimjobs.core.configuration.shell.pipefail import shell_that_needs_pipefail
 
 _MAX_NAMES: Final = 3
 _PIPEFAIL: Final = "bash, -o, pipefail"
@@ -95,8 +96,6 @@ def _image_remark(job: Definition) -> str:
 def _shell_that_needs_pipefail(words: Sequence[str]) -> str | None:
     if not any("|" in word for word in words):
         return None
-    from slimjobs.core.configuration.shell.pipefail import shell_that_needs_pipefail  # many nodes never need it
-
     return shell_that_needs_pipefail(words)
 
 

@@ -13,7 +13,6 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.nearest import is_typo
@@ -118,10 +117,10 @@ class _Bounds:
 
 
 def _numbered(words: str, first: int) -> Mapping[str, int]:
-    return MappingProxyType({word: number for number, word in enumerate(words.split(), first)})
+    return frozendict({word: number for number, word in enumerate(words.split(), first)})
 
 
-_NO_NAMES: Final[Mapping[str, int]] = MappingProxyType({})
+_NO_NAMES: Final[Mapping[str, int]] = frozendict()
 _MONTHS: Final = _numbered("jan feb mar apr may jun jul aug sep oct nov dec", 1)
 _WEEKDAYS: Final = _numbered("sun mon tue wed thu fri sat", 0)
 _FULL_NAMES: Final = (
@@ -139,7 +138,7 @@ FIELDS: Final = (
 
 _DAY_OF_MONTH, _DAY_OF_WEEK = FIELDS[2], FIELDS[4]
 
-MACROS: Final[Mapping[str, str]] = MappingProxyType(
+MACROS: Final[Mapping[str, str]] = frozendict(
     {
         "@hourly": "0 * * * *",
         "@daily": "0 0 * * *",

@@ -16,16 +16,15 @@ import copy
 from bisect import bisect_left
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, time, timedelta
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from zoneinfo import ZoneInfo
+
+lazy from croniter import croniter
 
 from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.configuration.cron.grammar import LAST, CalendarDay, CronExpression, CronField
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.utc import EPOCH
-
-if TYPE_CHECKING:
-    from croniter import croniter
 
 LAST_SECOND: Final = int(datetime(9000, 1, 1, tzinfo=UTC).timestamp())
 """Nothing is due after this. Python's calendar ends with the year 9999."""
@@ -316,8 +315,6 @@ class Timetable:
 
 
 def _new_croniter(expression: CronExpression) -> croniter:
-    from croniter import croniter  # also loads dateutil, which a node without schedules can do without
-
     return croniter(_croniter_expression(expression), 0)
 
 

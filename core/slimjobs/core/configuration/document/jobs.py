@@ -38,6 +38,7 @@ from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.names import lower_case
 from slimjobs.eventlog.plural import plural
+lazy from slimjobs.core.configuration.document.receivers import public_sender_errors, receiver_error
 
 IGNORED_KEYS: Final = r"^(x-|\$schema$)"
 """Top-level keys that hold YAML's anchors, or tell an editor where the schema is."""
@@ -226,11 +227,6 @@ def _name_errors(sections: Mapping[str, Mapping[str, Any]]) -> Iterator[_NameErr
 
 
 def _receiver_errors(definitions: Mapping[str, Definition], receivers: Mapping[str, str]) -> Iterator[_NameError]:
-    from slimjobs.core.configuration.document.receivers import (  # most nodes never need it
-        public_sender_errors,
-        receiver_error,
-    )
-
     for webhook, job in receivers.items():
         if error := receiver_error(job, definitions.get, receivers):
             hint = "" if job in definitions else did_you_mean(job, definitions)

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.json.memory_cost import Shape, cost, widening
 from slimjobs.core.json.relaxed import VALUES_PER_STEP, RelaxedDocument
+lazy from slimjobs.core.json.yaml_document import YamlDocument
 
 _YAML_SUFFIXES: Final = (".yaml", ".yml")
 _YAML_SECTION: Final = r"(?im)^(Configurations|Schedules|Dependencies|Webhooks|Pools):"
@@ -52,8 +53,6 @@ class ConfigurationText(NamedTuple):
         as_json = RelaxedDocument(self.content, on_step)
         if not (as_json.problems and self.may_be_yaml):
             return as_json
-        from slimjobs.core.json.yaml_document import YamlDocument
-
         as_yaml = YamlDocument(self.content, on_step)
         return as_json if as_yaml.problems and self.looks_like_json else as_yaml
 

@@ -38,6 +38,8 @@ from slimjobs.eventlog.events.definitions import (
     Visibility,
 )
 from slimjobs.eventlog.events.names import lower_case
+lazy from slimjobs.core.configuration.fields.container_options import read_container
+lazy from slimjobs.core.configuration.fields.hooks import read_hook
 
 MAX_IMAGE_CHARACTERS: Final = 1024
 MAX_DESCRIPTION_CHARACTERS: Final = 1000
@@ -121,15 +123,12 @@ def _read_pod_template(location: JsonLocation) -> bytes | None:
     return None if template is None else msgspec.json.encode(template, order="sorted")
 
 
+# The table of fields names these two wrappers. Naming the readers themselves would import their modules.
 def _read_container(location: JsonLocation) -> bytes | None:
-    from slimjobs.core.configuration.fields.container_options import read_container  # most nodes do not need it
-
     return read_container(location)
 
 
 def _read_hook(location: JsonLocation) -> Hook:
-    from slimjobs.core.configuration.fields.hooks import read_hook  # most nodes do not need it
-
     return read_hook(location)
 
 

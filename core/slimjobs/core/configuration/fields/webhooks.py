@@ -10,7 +10,7 @@ import binascii
 import enum
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import SplitResult, urlsplit
 
 import msgspec
@@ -20,9 +20,7 @@ from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, NotifyOutcome, Subscription
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
-
-if TYPE_CHECKING:
-    from slimjobs.core.configuration.fields.mail_url import MailUrl
+lazy from slimjobs.core.configuration.fields.mail_url import MailUrl, parse_mail_url
 
 MAX_WEBHOOKS: Final = 16
 MAX_URL_CHARACTERS: Final = 4096
@@ -93,8 +91,6 @@ def parse_url(text: str) -> SplitResult | MailUrl:
     url = _split_url(text)
     if not _is_mail_url(text):
         return url
-    from slimjobs.core.configuration.fields.mail_url import parse_mail_url  # most nodes never need it
-
     return parse_mail_url(url)
 
 

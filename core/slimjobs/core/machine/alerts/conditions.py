@@ -13,7 +13,7 @@ Only the leader measures these times, on its monotonic clock, so they restart af
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.attention.findings import Findings
@@ -21,9 +21,7 @@ from slimjobs.core.machine.attention.pace import HOUR_MS, MINUTE_MS
 from slimjobs.core.machine.inputs import Now
 from slimjobs.eventlog.events.faults import ReportedFault
 from slimjobs.projections.state import State
-
-if TYPE_CHECKING:
-    from slimjobs.core.machine.alerts.sightings import Sighting
+lazy from slimjobs.core.machine.alerts.sightings import Sighting
 
 CONDITION_DELAY_MS: Final = MINUTE_MS
 """How long a condition must last before it is sent. The restart of a node takes less."""

@@ -28,6 +28,8 @@ from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
+lazy from slimjobs.core.machine.attention import corrections
+lazy from slimjobs.core.machine.attention.outdated_runs import renewal_advice
 
 FAULT_AFTER_MS: Final = 60_000
 PASSING_FAULT_AFTER_MS: Final = 600_000
@@ -94,8 +96,6 @@ class BlockedRuns:
     def _outdated_without_room(self, state: State) -> Iterator[BlockedRun]:
         @cache
         def has_old_needs(job: str, definition: int) -> bool:
-            from slimjobs.core.machine.attention import corrections  # most nodes never need it
-
             return corrections.has_changed(state, job, definition, corrections.needs)
 
         for run in state.active.values():
@@ -132,8 +132,6 @@ def for_viewer(state: State, entry: AttentionEntry, viewer: Rights, budget: Step
 
 
 def _with_remedy(state: State, entry: AttentionEntry, viewer: Rights, budget: StepBudget) -> Steps[AttentionEntry]:
-    from slimjobs.core.machine.attention.outdated_runs import renewal_advice  # most nodes never need it
-
     run = parse_run_id(entry.subject)
     if run is None or run not in state.active or not viewer.has_role:
         return entry

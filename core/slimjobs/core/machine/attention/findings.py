@@ -32,6 +32,7 @@ from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.raft import Raft, Role
+lazy from slimjobs.core.machine.alerts.problems import alert_subject, merged_problems, sendable
 
 MAX_PER_KIND: Final = 20
 MAX_TEXT_LENGTH: Final = 1000
@@ -96,8 +97,6 @@ class Findings:
         loaded = self._problems.webhooks
         has_alerts = state.faults.webhooks or (loaded and loaded.faults)  # the leader's webhooks, or this node's
         if has_alerts and now.monotonic_ns >= self._alert_problems_expire_ns:
-            from slimjobs.core.machine.alerts.problems import sendable  # most nodes never need it
-
             self._alert_problems = sendable(self._problems.describe(state))
             self._alert_problems_expire_ns = now.monotonic_ns + PROBLEMS_INTERVAL_NS
         return self._alert_problems
@@ -109,8 +108,6 @@ class Findings:
         alerts would then report its end, although it is still missing. To prevent that, the list has a notice without
         text for each missing one. A notice keeps a reported fault open, but begins none.
         """
-        from slimjobs.core.machine.alerts.problems import alert_subject, merged_problems
-
         by_node = {name: each.problems for name, each in self._member_reports(now).items()}
         by_node[self._name] = self._problems_for_alerts(now)
         notice = partial(AttentionEntry, severity=AttentionSeverity.NOTICE, text="", remedy="")

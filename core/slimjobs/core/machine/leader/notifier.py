@@ -52,6 +52,7 @@ from slimjobs.projections.notifications.tables import (
     is_about_faults,
     unpack_notification,
 )
+lazy from slimjobs.core.decide.runs.receivers import DeliveryRefused, decide_delivery, is_share_full
 
 REQUESTS_PER_WEBHOOK: Final = 8
 SHARED_REQUESTS: Final = 12
@@ -170,8 +171,6 @@ class Notifier:
 
     def _enqueue_run(self, queue: WebhookQueue, rendered: DeliveryEnded, now: Now) -> None:
         """Deliver a notification to the webhook's job, or back off."""
-        from slimjobs.core.decide.runs.receivers import DeliveryRefused, decide_delivery  # most nodes never need it
-
         journal, receiver, key = self._journal, self._receivers[queue.name], rendered.notification
         if key not in queue.pending:  # another leader has ended it meanwhile
             return
@@ -213,8 +212,6 @@ class Notifier:
         if (job := self._jobs.get(queue.name)) is None:
             receiver.is_share_full = False
             return
-        from slimjobs.core.decide.runs.receivers import is_share_full
-
         since_ms = receiver.has_room_since_ms
         if since_ms is None and queue.error:
             since_ms = queue.failing_since

@@ -15,6 +15,7 @@ import msgspec
 
 from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, read_head
 from slimjobs.core.text_encoding import EncodingError, to_utf8
+lazy from slimjobs.core.node.backups.slimfaas import convert
 
 _SLIMFAAS_START: Final = re.compile(rb'\s*\{\s*"Hashsets"')
 _HEAD_LINES: Final = 6
@@ -39,8 +40,6 @@ def read_any(content: bytes, now_ms: int, *, edited: bool = False) -> BackupHead
         content = to_utf8(content)
     if not _SLIMFAAS_START.match(content):
         return read_head(content, edited=edited)
-    from slimjobs.core.node.backups.slimfaas import convert  # few nodes ever need it
-
     return convert(content, now_ms)
 
 

@@ -5,16 +5,14 @@ from __future__ import annotations
 import os
 from base64 import b64encode
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 from urllib.parse import SplitResult, unquote_to_bytes
 
 import msgspec
 
 from slimjobs.core.configuration.fields.webhooks import Credential, Webhook, WebhookFormat, parse_secrets, parse_url
 from slimjobs.core.text_files import TextFileError, read_regular_text_file
-
-if TYPE_CHECKING:
-    from slimjobs.core.configuration.fields.mail_url import MailUrl
+lazy from slimjobs.core.configuration.fields.mail_url import MailUrl
 
 MAX_FILE_BYTES: Final = 8192
 

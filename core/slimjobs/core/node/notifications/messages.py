@@ -28,6 +28,7 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import utc_millis, utc_seconds
 from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
+lazy from slimjobs.core.node.notifications.fault_messages import FaultMessage
 
 _RUN_TYPES: Final[Mapping[NotifyOutcome, Literal["run.succeeded", "run.failed", "run.cancelled"]]] = {
     NotifyOutcome.FAILED: "run.failed",
@@ -87,8 +88,6 @@ def render(notification: Notification, links: NotificationLinks, outputs: Mappin
     lines = {run: _last_lines(output, notification.output_lines) for run, output in outputs.items()}
     details = notification.details
     if isinstance(details, FaultMessageQueued):
-        from slimjobs.core.node.notifications.fault_messages import FaultMessage  # most nodes never need it
-
         aliases = {each.schedule: each.alias for each in notification.aliases}
         faults = FaultMessage(details, links, lines, notification.parameters_of, aliases)
         body = bodies.FaultsBody("service.faults", utc_millis(notification.at), faults.data())

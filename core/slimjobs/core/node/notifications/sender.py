@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import h11
 import trio
@@ -33,10 +33,8 @@ from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.notifications.tables import Notification
-
-if TYPE_CHECKING:
-    from slimjobs.core.configuration.fields.mail_url import MailUrl
-    from slimjobs.core.node.notifications.mailer import Mailer
+lazy from slimjobs.core.configuration.fields.mail_url import MailUrl
+lazy from slimjobs.core.node.notifications.mailer import Mailer
 
 TIMEOUT_SECONDS: Final = 15.0
 """For a whole request, from resolving the host's name to the head of the response."""
@@ -104,8 +102,6 @@ class WebhookSender:
         return parts
 
     def _mailer(self, name: str, url: MailUrl) -> Mailer:
-        from slimjobs.core.node.notifications.mailer import Mailer  # most nodes never need it
-
         known = self._endpoints.get(name)
         if isinstance(known, Mailer) and known.url == url:
             return known

@@ -10,6 +10,7 @@ import io
 from collections.abc import Sequence
 from typing import Final
 from urllib.parse import quote
+lazy import tarfile
 
 from slimjobs.core.orchestrators.containers.engine import Engine, EngineError, read_body
 
@@ -30,8 +31,6 @@ async def mount_warnings(engine: Engine, container: str, mounts: Sequence[str]) 
 
 
 async def _is_empty_folder(engine: Engine, container: str, path: str) -> bool:
-    import tarfile  # most runners do not need it
-
     target = f"/containers/{container}/archive?path={quote(path)}"
     try:
         async with engine.stream("GET", target, seconds=_TIMEOUT_SECONDS) as response:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 from typing import Final
+lazy import tarfile
 
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.containers.creation import RESULT_FILE
@@ -15,8 +16,6 @@ _READ_BYTES: Final = 128 << 10
 
 async def create_result_file(engine: Engine, container: str) -> None:
     """Put an empty file into a new container that any user may write. Raises `EngineError`."""
-    import tarfile  # most runners do not need it
-
     member = tarfile.TarInfo(RESULT_FILE.lstrip("/"))
     member.mode = 0o666
     archive, headers = member.tobuf() + bytes(2 * tarfile.BLOCKSIZE), {"Content-Type": "application/x-tar"}
@@ -26,8 +25,6 @@ async def create_result_file(engine: Engine, container: str) -> None:
 
 async def read_result(engine: Engine, container: str, secrets: list[bytes]) -> ports.ObservedResult | None:
     """The result of a container that has exited, if it has one. Raises `EngineError` if the engine is away."""
-    import tarfile
-
     try:
         async with engine.stream("GET", f"/containers/{container}/archive?path={RESULT_FILE}") as response:
             content = await read_body(response, 2 * _READ_BYTES)

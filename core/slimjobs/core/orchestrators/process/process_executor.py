@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 import trio
@@ -17,9 +16,7 @@ from slimjobs.core.orchestrators.process.executor import Linger, Report
 from slimjobs.core.orchestrators.process.inputs import InputUnavailable
 from slimjobs.core.orchestrators.process.outputs.directory import Outputs, times_path
 from slimjobs.core.orchestrators.process.store import ObjectStore
-
-if TYPE_CHECKING:
-    from slimjobs.core.orchestrators.process.delegation import DelegatedCgroup
+lazy from slimjobs.core.orchestrators.process.delegation import DelegatedCgroup
 
 
 class ProcessExecutor:

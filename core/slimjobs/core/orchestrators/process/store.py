@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, nullcontext
+from itertools import batched
 from pathlib import Path
 from typing import Final
 
@@ -187,8 +188,8 @@ class ObjectStore:
         if self._files.recreate_directory():
             _log.warning("the runner's objects were deleted; writing them again", objects=len(self._objects))
             objects = list(self._objects.items())
-            for start in range(0, len(objects), _MAX_BATCH):
-                self._files.commit(dict(objects[start : start + _MAX_BATCH]))
+            for batch in batched(objects, _MAX_BATCH, strict=False):
+                self._files.commit(dict(batch))
         return self._files.commit(changes)
 
     def _publish(self, name: str, run: RunObject | None) -> None:

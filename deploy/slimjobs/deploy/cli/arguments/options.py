@@ -9,16 +9,16 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import click
 from click.core import ParameterSource
 
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, print_terminal_note, printable
-
-if TYPE_CHECKING:
-    from slimjobs.core.configuration.settings.settings import Settings
+lazy from slimjobs.core.configuration.settings.settings import SETTINGS, Settings, read_settings
+lazy from slimjobs.core.node.host import detect_environment
+lazy from slimjobs.deploy.cli.arguments.typed_times import utc_note
 
 MAX_MS: Final = 253_402_300_799_999
 """The end of the year 9999, in Unix ms."""
@@ -70,11 +70,9 @@ class TimeParameter(click.ParamType[int]):
         since_epoch = (at if at.tzinfo is not None else at.replace(tzinfo=UTC)) - datetime.fromtimestamp(0, UTC)
         at_ms = since_epoch // timedelta(milliseconds=1)  # a float could be a millisecond short
         is_typed = ctx is not None and not ctx.resilient_parsing
-        if at.tzinfo is None and is_typed and at.year in DayParameter.years:
-            from slimjobs.deploy.cli.arguments.typed_times import utc_note  # a node imports this module too
-
-            if note := utc_note(value, at):
-                print_terminal_note(printable(f"slimjobs: {note}"))
+        may_be_local = at.tzinfo is None and is_typed and at.year in DayParameter.years
+        if may_be_local and (note := utc_note(value, at)):
+            print_terminal_note(printable(f"slimjobs: {note}"))
         return min(max(MIN_TIME_MS, at_ms), MAX_MS)
 
 
@@ -133,9 +131,6 @@ def load_settings(flags: Mapping[str, str | None], *, is_node: bool = True) -> S
 
     Commands that run no node ignore the peers, which the nodes' settings may have put into the environment.
     """
-    from slimjobs.core.configuration.settings.settings import SETTINGS, read_settings
-    from slimjobs.core.node.host import detect_environment
-
     given = {each.flag: value for each in SETTINGS if (value := flags.get(each.field)) is not None}
     environment = {key: value for key, value in os.environ.items() if is_node or key.casefold() != PEERS_VARIABLE}
     result = read_settings(environment, given, detect_environment(environment))

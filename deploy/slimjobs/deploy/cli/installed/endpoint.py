@@ -7,6 +7,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from slimjobs.deploy.cli.installed.installation import InstalledUnit
+lazy from slimjobs.core.node.access.token_file import TokenFile
+lazy from slimjobs.core.text_files import TextFileError, read_regular_text_file
+lazy from slimjobs.eventlog.events.roles import Role
 
 ADMINISTRATOR: Final = "admin"
 
@@ -50,11 +53,6 @@ def read_endpoint(node: InstalledUnit) -> InstalledEndpoint | None:
 
 def _administrator_token(path: Path) -> str | None:
     """Another administrator's token is not taken, since the audit log would then name the wrong person."""
-    # Imported only now, since a command in a node's pod has no memory to spare.
-    from slimjobs.core.node.access.token_file import TokenFile
-    from slimjobs.core.text_files import TextFileError, read_regular_text_file
-    from slimjobs.eventlog.events.roles import Role
-
     try:
         lines = TokenFile(read_regular_text_file(path, _MAX_TOKEN_FILE_BYTES), digest=bytes).tokens
     except TextFileError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 from fnmatch import fnmatchcase
 from typing import Final
+lazy import grp
 
 import click
 
@@ -12,6 +13,8 @@ from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.deploy.cli.arguments.options import FileName, load_settings
 from slimjobs.deploy.streams import drop_unread_messages, print_stderr
 from slimjobs.http.lean_imports import import_structlog, import_web_framework
+lazy from slimjobs.deploy.server.runner import run_until_stopped
+lazy from slimjobs.deploy.server.serve import serve_until_stopped
 
 _SECTIONS: Final = {
     "Jobs": "jobs-configuration* job-default-time-zone orchestrator url-for-jobs",
@@ -64,8 +67,6 @@ def _last_value(context: click.Context, flag: click.Parameter, values: tuple[str
 def _group_id(context: click.Context, flag: click.Parameter, name: str | None) -> int | None:
     if name is None:
         return None
-    import grp  # a node does not need it
-
     try:
         return grp.getgrnam(name).gr_gid
     except KeyError:
@@ -87,10 +88,9 @@ def serve(file: str | None, **flags: str | None) -> None:
         flags["jobs_configuration_file"] = file
     gc.disable()  # imports leave little garbage, and would cause hundreds of collections
     lean_import_error = import_web_framework()
-    from slimjobs.deploy.server.serve import serve_until_stopped
-
+    serve_node = serve_until_stopped  # this first use imports the server, which must follow its framework
     gc.enable()
-    serve_until_stopped(load_settings(flags), lean_import_error=lean_import_error)
+    serve_node(load_settings(flags), lean_import_error=lean_import_error)
 
 
 @click.command(
@@ -120,6 +120,4 @@ def runner(socket_group: int | None, **flags: str | None) -> None:
     """
     drop_unread_messages()
     import_structlog()
-    from slimjobs.deploy.server.runner import run_until_stopped
-
     run_until_stopped(load_settings(flags, is_node=False), socket_group)

@@ -18,6 +18,9 @@ from itertools import chain, zip_longest
 from typing import Final
 
 import click
+lazy from rich.cells import cell_len
+lazy from rich.console import Console
+lazy from rich.text import Text
 
 from slimjobs.deploy.streams import clear_progress, print_stderr, printable
 
@@ -181,15 +184,10 @@ def _row(cells: Sequence[str], widths: Sequence[int]) -> str:
 def _width(text: str) -> int:
     if text.isascii():
         return len(text)
-    from rich.cells import cell_len
-
     return cell_len(text)
 
 
 def _wrap(text: str, width: int) -> list[str]:
     if _width(text) <= width:
         return [text]
-    from rich.console import Console
-    from rich.text import Text
-
     return [line.plain for line in Text(text).wrap(Console(), width, overflow="fold")]

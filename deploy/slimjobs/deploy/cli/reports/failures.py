@@ -7,7 +7,7 @@ missing or incomplete, and the live or stored one may have more, or the source h
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import batched
 from typing import Final
 
 from slimjobs.client import ClientError, JobRun
@@ -57,8 +57,8 @@ def last_lines(source: HistorySource, run: Row) -> list[str]:
 
 def error_lines(source: HistorySource, run_ids: Sequence[str]) -> Iterator[tuple[str, str]]:
     """The id of each failed run that the source lists, and one line with the cause and the end of its kept output."""
-    for first in range(0, len(run_ids), BATCH_RUNS):
-        for run in source.runs_with_failures(run_ids[first : first + BATCH_RUNS], ERROR_TAIL_LINES):
+    for batch in batched(run_ids, BATCH_RUNS, strict=False):
+        for run in source.runs_with_failures(batch, ERROR_TAIL_LINES):
             yield run["Id"], error_line(run)
 
 
@@ -70,14 +70,13 @@ def error_line(run: Row) -> str:
 def with_causes(source: HistorySource, runs: Iterable[Row]) -> Iterator[Row]:
     """The rows of a table. Failed runs get the fields that tell "out of memory" from "exit 137"."""
     remaining = iter(runs)
-    can_add = True
-    while can_add and (batch := list(islice(remaining, BATCH_RUNS))):
+    for batch in batched(remaining, BATCH_RUNS, strict=False):
         ids = [run["Id"] for run in batch if depends_on_attempt(run)]
         try:
             listed = {row["Id"]: row for row in source.runs_with_failures(ids, 0)} if ids else {}
         except ClientError:  # the table is still right without them
-            listed = {}
-            can_add = False
+            yield from batch
+            break
         for run in batch:
             found = listed.get(run["Id"], {})
             yield {**run, **{key: found[key] for key in ("Failure", "ExitCode") if key in found}}
@@ -91,7 +90,7 @@ def duration_between(from_ms: int, to_ms: int) -> str:
 
 def _with_listed(source: HistorySource, runs: Iterator[Row], tail: int) -> Iterator[tuple[Row, Row | None]]:
     """Each run, and its row in `runs_with_failures` if it has one."""
-    while batch := list(islice(runs, BATCH_RUNS)):
+    for batch in batched(runs, BATCH_RUNS, strict=False):
         listed = {row["Id"]: row for row in source.runs_with_failures([run["Id"] for run in batch], tail)}
         yield from ((run, listed.get(run["Id"])) for run in batch)
 

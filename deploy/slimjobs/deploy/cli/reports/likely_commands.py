@@ -33,6 +33,7 @@ from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.cli.sources.service_status import job_names
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
+lazy from slimjobs.eventlog.events.names import is_job_name
 
 MAX_SHOWN: Final = 3
 
@@ -69,8 +70,6 @@ def suggesting_ids(*, source: OpenSource = _source_of_command, **parameters: Wan
 
 def _names_in(parameter: str) -> list[str]:
     """The values of this parameter that may be the names of jobs."""
-    from slimjobs.eventlog.events.names import is_job_name  # a command that succeeds starts faster without it
-
     given = click.get_current_context().params[parameter]
     values = given if isinstance(given, tuple) else [given]
     return [value for value in values if value and is_job_name(value.lower())]

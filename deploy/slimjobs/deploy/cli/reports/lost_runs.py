@@ -15,6 +15,8 @@ from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.reports.restarts import LostPeriod
 from slimjobs.deploy.cli.reports.unknown_schedule import schedule_id_of
 from slimjobs.deploy.cli.sources.history_source import HistorySource, SchedulesUnknown
+lazy from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+lazy from slimjobs.eventlog.events.schedules import Plan
 
 
 def judge_lost_periods(
@@ -41,10 +43,6 @@ def _job_that_was_due(source: HistorySource, period: LostPeriod, where: HistoryF
     _, last = where.period()
     if not _can_show_schedules(where) or not period.fails_request(where.start, last):
         return None
-    # Most commands start faster without these modules.
-    from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-    from slimjobs.eventlog.events.schedules import Plan
-
     # With --active-at alone, a run that was due earlier may still have been running.
     first = max(where.start or 0, period.first, 1)
     calendar = TimetableCache()

@@ -18,6 +18,7 @@ from slimjobs.core.work.schedule_past import RESTORE_MS
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.restart import Restart
+lazy from slimjobs.core.node.backups.document import SLIMFAAS
 
 
 class LostPeriod(NamedTuple):
@@ -122,8 +123,6 @@ def _restore_of_former_cluster(restarts: Sequence[Restart]) -> int | None:
     foreign = [each for each in restarts if each.cluster not in own]
     if not foreign:
         return None
-    from slimjobs.core.node.backups.document import SLIMFAAS  # most commands start faster without the projections
-
     return next((each.at for each in foreign if each.cluster != SLIMFAAS), None)
 
 

@@ -12,6 +12,8 @@ from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import restriction_of
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.exits import CommandError
+lazy from slimjobs.eventlog.events.aliases import id_of_alias, is_alias
+lazy from slimjobs.eventlog.events.schedules import schedule_id_text
 
 
 def unknown_schedule_note(source: HistorySource, where: HistoryFilter) -> str:
@@ -47,10 +49,6 @@ def _is_known(source: HistorySource, job: str | None, schedule: str) -> bool:
 
 
 def schedule_id_of(job: str | None, schedule: str) -> str:
-    # Other commands for a service start faster, and need less memory, without the modules of events.
-    from slimjobs.eventlog.events.aliases import id_of_alias, is_alias
-    from slimjobs.eventlog.events.schedules import schedule_id_text
-
     if job is None or not is_alias(schedule):
         return schedule
     return schedule_id_text(id_of_alias(job.lower(), schedule))

@@ -13,6 +13,8 @@ from slimjobs.deploy.cli.arguments.options import ArchiveLocation, LogLocation
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
+lazy from slimjobs.deploy.cli.sources.archive import open_archived_history
+lazy from slimjobs.deploy.cli.sources.offline_history import open_offline_history
 
 
 @contextmanager
@@ -30,12 +32,8 @@ def open_source(url: str, directory: LogLocation | None, *, quiet: bool = False)
             raise
         return
     if isinstance(directory, ArchiveLocation):
-        from slimjobs.deploy.cli.sources.archive import open_archived_history
-
         with open_archived_history(directory, quiet=quiet) as archived:
             yield archived
         return
-    from slimjobs.deploy.cli.sources.offline_history import open_offline_history
-
     with open_offline_history(directory) as source:
         yield source

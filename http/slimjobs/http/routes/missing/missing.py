@@ -26,6 +26,8 @@ from slimjobs.http.routes.missing.forms import (
 )
 from slimjobs.http.routes.parameters import STALE, RouteArguments, bad_request
 from slimjobs.http.routes.runs.history import CALLER, RUN_FILTERS, check_filters
+lazy from slimjobs.http.routes.missing.listing import list_page
+lazy from slimjobs.http.routes.missing.retrying import retry_part
 
 _FILTERS: Final = (
     "`from` and `to` select the items that failed or were due in that period. `job`, `schedule`, `day` and `param` "
@@ -52,8 +54,6 @@ group: Final = RouteGroup("runs", external_error="Only internal callers may see 
     shared=True,
 )
 async def list_missing(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    from slimjobs.http.routes.missing.listing import list_page
-
     refusal = await check_filters(api, context, arguments, arguments[CALLER], stale=arguments[STALE])
     return refusal or await list_page(api, context, arguments)
 
@@ -72,8 +72,6 @@ async def list_missing(api: ApiContext, context: RequestContext, arguments: Rout
     f"schedule's items need `schedule` or `item`. {_FILTERS}",
 )
 async def retry_missing(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    from slimjobs.http.routes.missing.retrying import retry_part
-
     if problems_of_unexpected_body(arguments.request.body):
         raise bad_request("this route takes no body")
     refusal = await check_filters(api, context, arguments, arguments[CALLER], stale=False)

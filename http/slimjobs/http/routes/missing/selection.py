@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import batched
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -96,8 +97,8 @@ def described_by(item: Item) -> RunId | None:
 def rows_of(history: HistoryQueries, runs: Iterable[RunId | None], where: RunFilter) -> Iterator[HistoryRunJson]:
     """Those of these runs that the caller may see and that match, each with its `Failure`."""
     ids = [run for run in runs if run is not None]
-    for first in range(0, len(ids), MAX_IDS):
-        some = replace(where, ids=tuple(ids[first : first + MAX_IDS]))
+    for batch in batched(ids, MAX_IDS, strict=False):
+        some = replace(where, ids=batch)
         page = history.extended_runs(RunExtras(tail=0), some, MAX_IDS)
         yield from page.value
         while page.next is not None:

@@ -44,6 +44,7 @@ from slimjobs.http.routes.schedules.shortening import without_overrides
 from slimjobs.projections.history.marks import Axis, Mark, MarkKind, lane_of
 from slimjobs.projections.history.views import HistoryCondition, HistoryResult, HistoryStart, HistoryStatus
 from slimjobs.projections.views import RunRow
+lazy from slimjobs.core.machine.overview.page import page_of_jobs
 
 DEFAULT_PAST_MS: Final = DAY_MS
 """Without `from`, the axis reaches back far enough to show the last run of a daily job."""
@@ -197,8 +198,6 @@ group: Final = RouteGroup("history", right=Right.SEE)
     shared=True,
 )
 async def show_overview(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
-    from slimjobs.core.machine.overview.page import page_of_jobs  # a node that nobody looks at saves its memory
-
     viewer = context.rights
     axis = _axis(arguments, api.service.wall_ms)
     index = api.service.settled if arguments[parameters.STALE] else context.read_index or await api.service.read_index()

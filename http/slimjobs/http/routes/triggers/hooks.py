@@ -21,6 +21,7 @@ from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.parameters import JOB, KEY, RouteArguments
 from slimjobs.http.server.budgets import scanning_bytes
+lazy from slimjobs.http.hooks import deliveries
 
 _PATH: Final = re.compile("/+hooks/(?P<name>[^/]+)/?")
 
@@ -79,8 +80,6 @@ async def deliver(api: ApiContext, context: RequestContext, arguments: RouteArgu
         return _refusal(context, "the hook has no Signature, and the sender may not trigger the job")
     if hook is None:
         return plain_problem(404, f"No job '{job}' with a Hook is defined.", context.path)
-
-    from slimjobs.http.hooks import deliveries  # a node without hooks never loads it
 
     sender = await deliveries.authenticate(api, context, arguments, hook, version.definition)
     if isinstance(sender, str):

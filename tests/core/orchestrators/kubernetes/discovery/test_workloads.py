@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from types import MappingProxyType
 
 import msgspec
 import pytest
@@ -13,7 +12,7 @@ from slimjobs.core.ports import ObservedService, Scaling
 
 
 def workload(
-    replicas: int, ready: int, seen: int = 1, template: bool = True, notes: Mapping[str, str] = MappingProxyType({})
+    replicas: int, ready: int, seen: int = 1, template: bool = True, notes: Mapping[str, str] = frozendict()
 ) -> workloads.Workload:
     notes = {f"SlimFaas/{name}": value for name, value in notes.items()}
     pod, own = (notes, {}) if template else ({}, notes)

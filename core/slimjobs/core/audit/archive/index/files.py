@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from hashlib import sha256
 from typing import Final, Protocol
+lazy import sqlite3
 
 import msgspec
 
@@ -148,8 +149,6 @@ class TemporaryObjects:
     """The `ObjectStore` of a query, which may not write to the index. New objects go into a temporary database."""
 
     def __init__(self, stored: ObjectStore | None) -> None:
-        import sqlite3  # only readers need it, and the archiver has little memory
-
         self._stored = stored
         self.rebuild: Callable[[ArchiveError], None] | None = None
         """Gets the error of the first stored object that cannot be read. It must raise, or `put` new objects."""
@@ -184,8 +183,6 @@ class TemporaryObjects:
 @contextmanager
 def temporary_file_errors() -> Iterator[None]:
     """Convert the errors of a reader's temporary files into `ArchiveUnavailable`."""
-    import sqlite3
-
     try:
         yield
     except (OSError, sqlite3.Error) as error:

@@ -33,6 +33,9 @@ from slimjobs.projections.history import views
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.marks import Axis
 from slimjobs.projections.views import Progress
+lazy from slimjobs.core.node.history.queries import dismissal_commands, lanes, last_runs, schedule_changes, skips
+lazy from slimjobs.core.node.history.queries.after_failure import after_failures
+lazy from slimjobs.core.node.history.queries.unresolved import newest_unresolved
 
 PAGE_BYTES: Final = 512 * 1024
 """A page ends with the row that reaches this size."""
@@ -174,11 +177,9 @@ class HistoryReader:
         return self._result(listed, page.next if len(listed) == len(rows) else rows[len(listed) - 1].seq)
 
     def _after_failures(self, rows: Sequence[history_rows.StoredRun]) -> Mapping[int, Mapping[str, Any]]:
-        """See `after_failures`. A node whose failures nobody looks at saves the memory of its modules."""
+        """See `after_failures`."""
         if not any(row.status is views.HistoryStatus.FAILED for row in rows):
             return {}
-        from slimjobs.core.node.history.queries.after_failure import after_failures
-
         return after_failures(self.tables, self._scope, rows, self.progress.start)
 
     def _page_of_runs(
@@ -203,8 +204,6 @@ class HistoryReader:
     ) -> tuple[str, history_conditions.Conditions]:
         """Like `_search`, for one page of a list. Unlike a bulk action, it takes the retries of a schedule's runs."""
         if selected.unresolved is not None:
-            from slimjobs.core.node.history.queries.unresolved import newest_unresolved
-
             seqs = newest_unresolved(self.tables, self._scope, selected, before, limit + 1)
         elif selected.schedule is not None:
             seqs = newest_of_schedule(self.tables, self._scope, selected, before, limit + 1)
@@ -261,9 +260,7 @@ class HistoryReader:
 
     @_query
     def complete_dismissal(self, command: DismissRun | DismissSchedule) -> DismissRun | DismissSchedule:
-        """See `HistoryQueries`. A node on which nothing is dismissed singly saves the memory of the module."""
-        from slimjobs.core.node.history.queries import dismissal_commands
-
+        """See `HistoryQueries`."""
         if isinstance(command, DismissSchedule):
             return dismissal_commands.for_schedule(self.tables, command)
         row = self._find(command.run)
@@ -487,19 +484,14 @@ class HistoryReader:
         """See `HistoryQueries`."""
         return overview.last_failures(self.tables, self._scope)
 
-    # These three import their modules on first use, so a node that nobody looks at saves the memory.
     @_query
     def last_ends(self) -> dict[str, views.LastEnd]:
         """See `HistoryQueries`."""
-        from slimjobs.core.node.history.queries import last_runs
-
         return last_runs.last_ends(self.tables, self._scope, self._take_memory)
 
     @_query
     def failure_rates(self, from_ms: int, to_ms: int) -> dict[str, float]:
         """See `HistoryQueries`."""
-        from slimjobs.core.node.history.queries import last_runs
-
         return last_runs.failure_rates(self.tables, self._scope, from_ms, to_ms, self._is_cancelled, self._take_memory)
 
     @_query
@@ -507,8 +499,6 @@ class HistoryReader:
         self, last_ends: Mapping[str, views.LastEnd | None], axis: Axis
     ) -> views.HistoryResult[dict[str, api.JobPast]]:
         """See `HistoryQueries`."""
-        from slimjobs.core.node.history.queries import lanes, last_runs
-
         axis = axis._replace(now_ms=max(axis.now_ms, self.progress.at))  # a run may have ended since the request came
         marks = lanes.LaneQuery(self.tables, self._scope, list(last_ends), axis, self._is_cancelled).lanes()
         pasts = {}
@@ -534,8 +524,6 @@ class HistoryReader:
         self, where: views.ChangeFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[rendering.ChangeJson]]:
         """See `HistoryQueries`."""
-        from slimjobs.core.node.history.queries import schedule_changes
-
         conditions, viewer = history_conditions.visible(self._scope), self._scope.viewer
         if where.kind is views.ChangeTopic.CLUSTER and viewer.grant is not None and viewer.only_owner is None:
             conditions = history_conditions.restores()  # after a restore, runs of any job may be missing
@@ -564,7 +552,5 @@ class HistoryReader:
         self, where: views.SkipFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[rendering.SkipJson]]:
         """See `HistoryQueries`."""
-        from slimjobs.core.node.history.queries import skips
-
         seqs, has_more = self._page(skips.SELECT_SIZES, skips.matching(self._scope, where, before), limit)
         return self._result(skips.skips_at(self.tables, seqs, where.from_ms or 0), seqs[-1] if has_more else None)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import batched
 from typing import Final, NamedTuple
 
 import msgspec
@@ -81,7 +81,7 @@ def superseded_among(tables: Tables, scope: Scope, failures: Iterable[int]) -> s
 
 def _superseded(tables: Tables, scope: Scope, failures: str, parameters: Sequence[Value]) -> Iterator[int]:
     runs = _keyed_runs(tables, failures, parameters, lambda _: True)
-    while part := list(islice(runs, FAILURES_PER_PASS)):
+    for part in batched(runs, FAILURES_PER_PASS, strict=False):
         for job in {run.job for run in part}:
             yield from _superseded_in(tables, scope, job, [run for run in part if run.job == job])
 

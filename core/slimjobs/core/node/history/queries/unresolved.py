@@ -21,7 +21,7 @@ other failures, so 100,000 of them cause little work in Python.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from itertools import islice
+from itertools import batched, islice
 from typing import Final
 
 from msgspec.structs import replace
@@ -185,8 +185,7 @@ def _unresolved_among(tables: Tables, scope: Scope, batch: list[int]) -> list[tu
 def _still_owed(tables: Tables, scope: Scope, failures: list[tuple[int, str]]) -> Iterator[tuple[int, str]]:
     """Leaves out those whose time has ended otherwise, such as by a run by hand. It reads few rows at once."""
     select = f"SELECT body FROM runs WHERE seq IN (SELECT seq FROM origins WHERE seq IN {EACH} AND instant >= 0)"
-    for start in range(0, len(failures), BATCH_ROWS):
-        part = failures[start : start + BATCH_ROWS]
+    for part in batched(failures, BATCH_ROWS, strict=False):
         rows = tables.bodies(StoredRun, select, (json_array(seq for seq, _ in part),))
         times = scheduled_times(tables, scope, rows)
         # With an end, the search for a run by hand is not limited to a week.

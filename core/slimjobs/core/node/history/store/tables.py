@@ -12,6 +12,7 @@ import hashlib
 import sqlite3
 from collections.abc import Collection, Iterable, Sequence
 from functools import cache, reduce
+from itertools import batched
 from operator import iadd
 from typing import Final, cast
 
@@ -141,8 +142,8 @@ class Tables:
         """See `RowSource`."""
         select = f"SELECT body FROM runs WHERE id IN ({', '.join('?' * _IDS_PER_STATEMENT)})"
         padded: list[Value] = [*map(bytearray, ids), *[0] * (-len(ids) % _IDS_PER_STATEMENT)]
-        starts = range(0, len(padded), _IDS_PER_STATEMENT)
-        return [row for at in starts for row in self.bodies(StoredRun, select, padded[at : at + _IDS_PER_STATEMENT])]
+        batches = batched(padded, _IDS_PER_STATEMENT, strict=True)
+        return [row for batch in batches for row in self.bodies(StoredRun, select, batch)]
 
     def definition(self, number: int) -> DefinitionDeclared | None:
         """See `RowSource`."""

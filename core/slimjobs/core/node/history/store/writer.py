@@ -31,6 +31,7 @@ from slimjobs.projections.history.rows import HistoryProgress
 from slimjobs.projections.history.rules import locate, map_events, slices
 from slimjobs.projections.snapshot import events_of_runs, restore_without_work, schedules_in
 from slimjobs.projections.state import State
+lazy from slimjobs.core.node.history.store import upgrade
 
 BATCH_BYTES: Final = 256 * 1024
 """How much of the log one transaction takes by default. A single record may be longer."""
@@ -79,8 +80,6 @@ class HistoryWriter:
             self._seeding = self._seed(self.progress.index + 1)
         self._linking: Iterator[bool] | None = None
         if not self._meta.is_upgraded:
-            from slimjobs.core.node.history.store import upgrade  # most starts save the memory of this module
-
             self._linking = upgrade.link_stored_rows(self.tables, self.transaction)
             self._rereading = upgrade.read_log_again(self.tables, self.transaction, self.progress, log.files, log.pages)
 

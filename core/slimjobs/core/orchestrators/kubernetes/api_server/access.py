@@ -10,17 +10,16 @@ import ssl
 from base64 import b64encode
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 from urllib.parse import unquote_to_bytes, urlsplit
 
 import msgspec
+lazy from kubernetes.client.configuration import Configuration
+lazy from kubernetes.client.rest import should_bypass_proxies
+lazy from kubernetes.config.kube_config import KubeConfigMerger
 
 from slimjobs.core.orchestrators.kubernetes.api_server.lean_client import kubeconfig_loader, lean_client
-
-if TYPE_CHECKING:
-    from kubernetes.client.configuration import Configuration
-
-    from slimjobs.core.orchestrators.kubernetes.api_server.connection import Target
+lazy from slimjobs.core.orchestrators.kubernetes.api_server.connection import Target
 
 
 class AccessUnusable(Exception):
@@ -79,8 +78,6 @@ class KubeconfigAccess(msgspec.Struct, frozen=True):
 
 def _exec_plugin(kubeconfig: str) -> str:
     """The command from which the user of the current context gets credentials; empty if there is none."""
-    from kubernetes.config.kube_config import KubeConfigMerger
-
     merged = KubeConfigMerger(kubeconfig).config
     context = merged["contexts"].get_with_name(merged["current-context"])["context"]
     user = merged["users"].get_with_name(context.safe_get("user"), safe=True) if merged.safe_get("users") else None
@@ -112,9 +109,6 @@ def authorization_header(configuration: Configuration) -> str:
 
 def connection_target(configuration: Configuration) -> Target:
     """The address, TLS context and proxy for connections. Blocks to read certificates. Raises `AccessUnusable`."""
-    # Every node imports this module, but only one on Kubernetes needs h11, which takes a third of a MiB.
-    from slimjobs.core.orchestrators.kubernetes.api_server.connection import Target
-
     try:
         address = urlsplit(configuration.host)
         host, tls = address.hostname or "", _tls(configuration) if address.scheme == "https" else None
@@ -141,8 +135,6 @@ def _with_proxy(target: Target, configuration: Configuration) -> Target:
     """The target with its proxy, if it has one by the official client's rules."""
     if not configuration.proxy:
         return target
-    from kubernetes.client.rest import should_bypass_proxies
-
     if should_bypass_proxies(configuration.host, configuration.no_proxy or ""):
         return target
     unsupported = AccessUnusable("the URL of the proxy is not supported; use http://[USER:PASSWORD@]HOST:PORT")

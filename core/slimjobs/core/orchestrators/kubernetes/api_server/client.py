@@ -9,9 +9,10 @@ Tokens expire, certificate authorities are replaced and servers move. So credent
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import trio
+lazy import h11
 
 from slimjobs.core.orchestrators.kubernetes.api_server import access as kubernetes_access
 from slimjobs.core.orchestrators.kubernetes.api_server.connection import (
@@ -20,9 +21,6 @@ from slimjobs.core.orchestrators.kubernetes.api_server.connection import (
     ApiConnection,
     connect,
 )
-
-if TYPE_CHECKING:
-    import h11
 
 CONNECT_SECONDS: Final = 5.0
 IDLE_TIMEOUT_SECONDS: Final = 1.0

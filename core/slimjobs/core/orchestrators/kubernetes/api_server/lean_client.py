@@ -13,13 +13,15 @@ import sys
 from collections.abc import Callable
 from functools import cache
 from importlib.util import find_spec, module_from_spec
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+lazy from kubernetes.client.configuration import Configuration
+lazy from kubernetes.config.config_exception import ConfigException
+lazy from kubernetes.config.incluster_config import InClusterConfigLoader
+lazy from kubernetes.config.kube_config import load_kube_config
+lazy from yaml import YAMLError
 
 from slimjobs.core.placeholder_modules import placeholders_for
-
-if TYPE_CHECKING:
-    from kubernetes.client.configuration import Configuration
-    from kubernetes.config.incluster_config import InClusterConfigLoader
 
 SKIPPED_PACKAGES: Final = ("kubernetes", "kubernetes.config", "kubernetes.utils")
 
@@ -36,8 +38,6 @@ class LeanClient(NamedTuple):
     @property
     def failures(self) -> tuple[type[Exception], ...]:
         """The errors of loading or renewing credentials."""
-        from kubernetes.config.config_exception import ConfigException
-
         # Unreadable files raise OSError, an unusable token or address ValueError.
         failures: tuple[type[Exception], ...] = (ConfigException, OSError, ValueError)
         # Only the loader of a kubeconfig imports urllib3. It may ask an identity provider for a token.
@@ -53,20 +53,15 @@ def lean_client() -> LeanClient:
         spec = find_spec(name)
         assert spec is not None, name
         sys.modules[name] = module_from_spec(spec)
-    with placeholders_for(["urllib3"]):
-        from kubernetes.client.configuration import Configuration
-
+    with placeholders_for(["urllib3"]):  # the first use of each class imports it
         vars(sys.modules[CLIENT_PACKAGE])["Configuration"] = Configuration  # the loader imports it from there
-        from kubernetes.config.incluster_config import InClusterConfigLoader
+        client = LeanClient(Configuration, InClusterConfigLoader)
     if CLIENT_PACKAGE in skipped:
         del sys.modules[CLIENT_PACKAGE]
-    return LeanClient(Configuration, InClusterConfigLoader)
+    return client
 
 
 def kubeconfig_loader() -> tuple[tuple[type[Exception], ...], Callable[..., None]]:
     """The function that loads a kubeconfig, and its additional errors. Costs 14 MiB, since it imports OAuth."""
     lean_client()
-    from kubernetes.config.kube_config import load_kube_config
-    from yaml import YAMLError
-
     return (YAMLError, KeyError, TypeError, AttributeError), load_kube_config

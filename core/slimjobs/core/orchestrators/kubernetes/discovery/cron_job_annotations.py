@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final
+lazy import difflib
 
 from slimjobs.core.configuration.fields.job_fields import ANNOTATION_PREFIX, DEFINITION_FIELDS, JOB_METADATA, JOB_SPEC
 from slimjobs.core.configuration.nearest import nearest
@@ -38,8 +39,6 @@ def is_ours(key: str) -> bool:
         return False
     if prefix in ("slimfaas", "slimjobs"):
         return True
-    import difflib  # only near misses need it, so an idle node saves its memory
-
     return difflib.SequenceMatcher(None, prefix, "slimfaas").ratio() >= 0.8
 
 

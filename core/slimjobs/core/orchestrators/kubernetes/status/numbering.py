@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from types import MappingProxyType
 from typing import Final
 
 import msgspec
@@ -28,7 +27,7 @@ AttemptStarts = Mapping[int, int]
 
 AttemptLookup = Callable[[RunId], AttemptStarts]
 
-NO_STARTS: Final[AttemptStarts] = MappingProxyType({})
+NO_STARTS: Final[AttemptStarts] = frozendict()
 
 
 def without_log(_: RunId) -> AttemptStarts:

@@ -26,9 +26,9 @@ next request once nothing of an attempt is left. It exits when the node closes i
 that failed, `output.py` stores what it writes, `processes.py` finds what it has started, and `cgroups.py` limits it.
 """
 
+lazy from .server import run_guard
+
 
 def main(cgroup: str, *descriptors: str) -> None:
     """The guard's program. See `run_guard` for the arguments."""
-    from .server import run_guard  # the node imports this package too
-
     run_guard(cgroup, *map(int, descriptors))

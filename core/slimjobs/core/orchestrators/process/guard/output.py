@@ -6,6 +6,8 @@ import contextlib
 import os
 import time
 from collections.abc import Iterable, Iterator, Sequence
+lazy import re
+lazy from array import array
 
 OUTPUT_HEADER_BYTES = 32
 """An output file has four numbers of 8 bytes (head size, ring size, reserved, written), then the head and the ring.
@@ -92,8 +94,6 @@ class Masker:
 def _without_codes(text: bytes) -> bytes:
     if b"\x1b" not in text:
         return text.translate(None, _CONTROL_BYTES)
-    import re  # most jobs never need it
-
     return re.sub(_TERMINAL_CODES, b"", text)
 
 
@@ -101,9 +101,6 @@ def _positions(text: bytes, form: bytes) -> Sequence[int]:
     """The position in the text of each byte of `form`, which is the text with or without its terminal codes."""
     if form is text:
         return range(len(text))
-    import re
-    from array import array
-
     positions, start = array("I"), 0
     for code in re.finditer(_TERMINAL_CODES, text):
         positions.extend(range(start, code.start()))

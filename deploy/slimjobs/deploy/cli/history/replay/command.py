@@ -27,6 +27,8 @@ from slimjobs.http.rendering import run_json, status_json
 from slimjobs.projections.runs import listing
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Status
+lazy from slimjobs.deploy.cli.history.replay.what_if import what_if
+lazy from slimjobs.deploy.cli.sources.archive import archived_state_at
 
 PAGE_ROWS: Final = 1000
 
@@ -80,16 +82,12 @@ def replay(
     if configuration is not None:
         if at != options.MAX_MS or job is not None:
             raise click.UsageError("--what-if takes --from and --to, not --at or --job.")
-        from slimjobs.deploy.cli.history.replay.what_if import what_if
-
         what_if(directory, configuration, from_ms or 0, to_ms or options.MAX_MS, as_json)
         return
     if from_ms is not None or to_ms is not None:
         raise click.UsageError("--from and --to need --what-if; --at shows the state at one time.")
     selection = None if job is None else _parse_run(job) if "/" in job else (parse_job_name(job), None)
     if isinstance(directory, options.ArchiveLocation):
-        from slimjobs.deploy.cli.sources.archive import archived_state_at
-
         state = archived_state_at(directory, at)
     else:
         state = state_at(directory, at)

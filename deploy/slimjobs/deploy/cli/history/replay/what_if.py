@@ -25,6 +25,7 @@ from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.state import State
+lazy from slimjobs.deploy.cli.sources.archive import archived_records_after
 
 _HEADER: Final = ("Job", "", "Admitted", "Waiting", "Wait p50", "p95", "Worst", "Peak slots", "Refused", "Skipped")
 
@@ -79,8 +80,6 @@ def _open_period(
     """The state before the period, or the oldest one if `from_ms` is 0, and all records after it."""
     before = max(from_ms - 1, MIN_TIME_MS) if from_ms else None
     if isinstance(directory, ArchiveLocation):
-        from slimjobs.deploy.cli.sources.archive import archived_records_after
-
         return archived_records_after(directory, before, to_ms)
     return nullcontext(records_after(directory, before))
 

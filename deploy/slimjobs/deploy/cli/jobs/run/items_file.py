@@ -13,6 +13,7 @@ from slimjobs.client import RequestRefused
 from slimjobs.core.text_files import NotText, TextFileError, read_text_argument
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
+lazy from slimjobs.deploy.cli.jobs.run import items_table
 
 MAX_ITEMS: Final = 10_000
 MAX_FILE_BYTES: Final = 16 << 20
@@ -106,8 +107,6 @@ def _parse(
     text: str, suffix: str, parameters: FetchParameters, warn: Callable[[str], None]
 ) -> Iterator[tuple[int, Item]]:
     """Each item with its line, in the format that the file's suffix or content shows."""
-    from slimjobs.deploy.cli.jobs.run import items_table  # most commands need no CSV
-
     if suffix in _TABLE_DELIMITERS:
         rows = items_table.table_rows(text, _TABLE_DELIMITERS[suffix], parameters(), warn)
         return ((line, {"Parameters": row}) for line, row in rows)

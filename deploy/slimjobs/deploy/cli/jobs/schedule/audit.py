@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from itertools import filterfalse
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from slimjobs.core.audit.schedules import MAX_FIRES_PER_PASS, AuditLine, InstantOutcome, ScheduleAudit, partial_lines
 from slimjobs.core.configuration.cron import is_time_zone
@@ -25,9 +25,7 @@ from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.schedules.tables import LATE_MS
-
-if TYPE_CHECKING:
-    from slimjobs.deploy.cli.sources.archive import ArchiveReplayer
+lazy from slimjobs.deploy.cli.sources.archive import ArchiveReplayer, open_archive
 
 _BeginPass = Callable[[], "Replayer | ArchiveReplayer"]
 
@@ -131,8 +129,6 @@ def _lost_periods(log: Replayer | ArchiveReplayer, period: tuple[int, int]) -> l
 @contextmanager
 def _open(directory: LogLocation, period: tuple[int, int]) -> Iterator[_BeginPass]:
     if isinstance(directory, ArchiveLocation):
-        from slimjobs.deploy.cli.sources.archive import ArchiveReplayer, open_archive
-
         with open_archive(directory) as view:
             yield ArchiveReplayer(view, period).rewound
     else:

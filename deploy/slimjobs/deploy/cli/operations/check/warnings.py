@@ -30,6 +30,8 @@ from slimjobs.eventlog.events.definitions import Definition, HookSignature, Rest
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.state import Version
+lazy from slimjobs.core.node.notifications.hook_secrets import load_keys
+lazy from slimjobs.core.orchestrators.process import attempt_files
 
 _TEMPLATE_REFERENCE: Final = re.compile(rb'"(secret|configMap)(Ref|KeyRef)?":{')
 """The keys under which a pod template, as canonical JSON, refers to a Secret or ConfigMap."""
@@ -211,8 +213,6 @@ def _doubtful_secrets(configuration: Configuration) -> Iterator[InputWarning]:
     for job, definition in configuration.definitions.items():
         for variable in definition.environments:
             if variable.file:
-                from slimjobs.core.orchestrators.process import attempt_files  # it loads the whole runner
-
                 with suppress(attempt_files.SecretUnavailable):
                     secrets = {variable.name: attempt_files.read_secret(variable.name, variable.file)}
                     yield from (InputWarning(f"{job}: {each}") for each in attempt_files.secret_warnings(secrets))
@@ -243,8 +243,6 @@ def _unusable_hooks(configuration: Configuration) -> Iterator[InputWarning]:
     """Signed hooks whose secret is invalid, or cannot be read here."""
     for job, definition in configuration.definitions.items():
         if definition.hook is not None and definition.hook.signature is not None:
-            from slimjobs.core.node.notifications.hook_secrets import load_keys  # most configurations do not need it
-
             try:
                 load_keys(definition.hook)
             except WebhookError as error:

@@ -7,8 +7,12 @@ import shutil
 from pathlib import Path
 from typing import Final
 
+lazy import trio
+
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.streams import print_stderr
+lazy from slimjobs.core.orchestrators.containers.engine import EngineError
+lazy from slimjobs.core.orchestrators.containers.runner import remove_containers
 
 DATA_FOLDER: Final = "data"
 
@@ -21,11 +25,6 @@ def remove_leftovers(directory: Path, orchestrator: OrchestratorKind) -> None:
 
 
 def _remove_containers(runner_directory: Path) -> None:
-    import trio  # the command itself rarely needs these
-
-    from slimjobs.core.orchestrators.containers.engine import EngineError
-    from slimjobs.core.orchestrators.containers.runner import remove_containers
-
     try:
         trio.run(remove_containers, runner_directory, os.environ)
     except EngineError as error:

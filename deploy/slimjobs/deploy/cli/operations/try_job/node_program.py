@@ -24,6 +24,11 @@ from slimjobs.deploy.cli.operations.try_job.trial import Trial
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import drop_unread_messages
 from slimjobs.http.lean_imports import import_web_framework
+lazy from slimjobs.core.orchestrators.containers.engine import Engine, EngineError, socket_path
+lazy from slimjobs.deploy.server.assembly import RunningNode, run_node
+lazy from slimjobs.deploy.server.log_messages import configure_logging
+lazy from slimjobs.deploy.server.process import failures_as_exit_codes
+lazy from slimjobs.deploy.server.serve import EXIT_CODES
 
 
 def main() -> None:
@@ -35,9 +40,6 @@ def main() -> None:
         return
     trial = msgspec.json.decode(line, type=Trial)
     import_web_framework()
-    from slimjobs.deploy.server.process import failures_as_exit_codes
-    from slimjobs.deploy.server.serve import EXIT_CODES
-
     try:
         with _private_directory(trial.orchestrator) as directory, failures_as_exit_codes(EXIT_CODES):
             trio.run(_serve_until_eof, trial, directory)
@@ -66,9 +68,6 @@ async def _serve_until_eof(trial: Trial, directory: Path) -> None:
 
 async def _serve(trial: Trial, directory: Path) -> None:
     """Run the node until it is cancelled, which kills the job's processes."""
-    from slimjobs.deploy.server.assembly import RunningNode, run_node
-    from slimjobs.deploy.server.log_messages import configure_logging
-
     token = secrets.token_hex(32)
     settings = _settings(directory, token, trial.orchestrator)
     configure_logging(settings.log_level, settings.log_format)
@@ -109,8 +108,6 @@ def _settings(directory: Path, token: str, orchestrator: OrchestratorKind) -> Se
 
 async def _check_engine() -> None:
     """Raise `CommandError` if the container engine does not respond. A node would wait for it for ever."""
-    from slimjobs.core.orchestrators.containers.engine import Engine, EngineError, socket_path
-
     try:
         await Engine(socket_path(os.environ)).ping()
     except EngineError as error:

@@ -13,7 +13,7 @@ from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.declaration import archive_form, public_name
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.fold import TOPICS
-from slimjobs.projections.snapshot import snapshot_frames
+from slimjobs.projections.snapshot import TABLES, snapshot_frames
 from slimjobs.projections.state import State
 
 
@@ -51,7 +51,7 @@ def test_every_event_has_one_fold():
 
 
 def test_snapshot_tables_have_distinct_numbers():
-    numbers = [table.number for topic in TOPICS for table in topic.tables]
+    numbers = [table.number for table in TABLES]
     assert len(set(numbers)) == len(numbers)
     assert all(1 <= number <= 127 for number in numbers)
 
@@ -72,6 +72,7 @@ def test_every_part_of_the_state_is_saved_or_rebuilt():
         "needed",
         "notification_bytes",
         "offers",
+        "old_rules",
         "pool_use",
         "queued_bytes",
         "restored_from",

@@ -12,6 +12,7 @@ therefore use a clock, randomness, a setting, a disk or a network. The package i
 The state is divided into *topics*, each with a package: `cluster`, `definitions`, `queues`, `runs`, `schedules`,
 `notifications` and `work`. A topic's `folds.py` ends with its `topic.Topic`: the fold of each of its events, the
 snapshot tables for what these keep, and how their times follow a clock reset. `fold` and `snapshot` combine the topics.
+They add `old_levels`, which has the rules and tables that only logs of older event levels need.
 
 The state forgets a run soon after its end. `history` is a second projection of the same log, into rows that are kept.
 """

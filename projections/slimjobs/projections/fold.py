@@ -18,6 +18,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.cluster import folds as cluster
 from slimjobs.projections.definitions import folds as definitions
 from slimjobs.projections.notifications import folds as notifications
+from slimjobs.projections.old_levels import FIRST_CURRENT_LEVEL
 from slimjobs.projections.queues import folds as queues
 from slimjobs.projections.runs import folds as runs
 from slimjobs.projections.schedules import folds as schedules
@@ -25,6 +26,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.topic import Fold, UnexpectedEvent
 from slimjobs.projections.work import folds as work
 from slimjobs.projections.work.run_folds import settle_overlaps
+lazy from slimjobs.projections.old_levels import folds as old_folds
 
 TOPICS: Final = tuple(each.TOPIC for each in (cluster, definitions, queues, runs, schedules, notifications, work))
 
@@ -72,7 +74,11 @@ def apply_events(state: State, events: Iterable[Event]) -> None:
     """Folds events of the current record. Raises `BrokenLog`."""
     for event in events:
         try:
-            _FOLDS[type(event)](state, event)
+            # Every log begins at level 1. While it has no job, old levels keep nothing, so a new node never loads them.
+            if state.level < FIRST_CURRENT_LEVEL and (state.configured or state.schedules.by_id):
+                old_folds.apply(state, event, _FOLDS[type(event)])
+            else:
+                _FOLDS[type(event)](state, event)
         except KeyError as missing:
             raise _broken(state, event, f"names {missing}, which is unknown") from missing
         except UnexpectedEvent as error:

@@ -23,6 +23,7 @@ from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.fold import TOPICS
 from slimjobs.projections.metrics.counters import DefinitionCounters
+from slimjobs.projections.old_levels.tables import TABLES as OLD_TABLES
 from slimjobs.projections.runs import folds as runs
 from slimjobs.projections.runs.groups import GROUPS
 from slimjobs.projections.schedules.folds import SCHEDULES
@@ -104,7 +105,10 @@ Definitions and their counters precede the queues, and queues precede the runs, 
 For the same reason, the groups of level 3 come right after the header.
 """
 
-_TABLES: Final = {0: _HEADER} | {table.number: table for topic in TOPICS for table in topic.tables}
+TABLES: Final[tuple[SnapshotTable[Any], ...]] = (*(table for topic in TOPICS for table in topic.tables), *OLD_TABLES)
+"""All tables but the header."""
+
+_TABLES: Final = {0: _HEADER} | {table.number: table for table in TABLES}
 _ORDER: Final = tuple(dict.fromkeys((_HEADER.number, GROUPS.number, *_FIRST_TABLES, *sorted(_TABLES))))
 _RUN_TABLES: Final = frozenset(table.number for table in (*runs.TOPIC.tables, last_outcomes.TABLE))
 

@@ -13,13 +13,13 @@ import struct
 import zlib
 from collections import deque
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
-from slimjobs.eventlog.events.faults import FailedRun
+from slimjobs.eventlog.events.faults import FailedRun, Fault
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
@@ -27,13 +27,11 @@ from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import CANCELLED, PodChosen, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
 from slimjobs.eventlog.events.schedules import FailureUnlisted, ScheduleId
 from slimjobs.eventlog.raft.types import Index, NodeId
-from slimjobs.projections.definitions.removed_jobs import RemovedJob
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
-from slimjobs.projections.notifications.deferred_failures import DeferredFailures
+from slimjobs.projections.notifications.deferred_failures import DeferredFailures, RunFailure
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HealthTable
-from slimjobs.projections.notifications.tables import Notifications
-from slimjobs.projections.notifications.undone import UndoneTable
+from slimjobs.projections.notifications.tables import Notifications, SentValue
 from slimjobs.projections.queues.keys import DIGEST_BYTES, KeyIndex
 from slimjobs.projections.queues.offers import Offers
 from slimjobs.projections.queues.order import PlaceSet, QueueOrder
@@ -43,10 +41,10 @@ from slimjobs.projections.runs.idempotency_keys import Keys
 from slimjobs.projections.runs.inputs import unpack_input
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.states import RunState
-from slimjobs.projections.schedules.tables import Schedules
+from slimjobs.projections.schedules.tables import Schedule, Schedules
 from slimjobs.projections.views import Restriction, RunStatus
 from slimjobs.projections.work.failed_runs import FailedRuns
-from slimjobs.projections.work.given_up import GivenUpWork
+from slimjobs.projections.work.given_up import GivenUp, GivenUpWork
 from slimjobs.projections.work.outages import Outage
 from slimjobs.projections.work.outcomes import OutcomeTable
 from slimjobs.projections.work.owed import OwedTable
@@ -594,6 +592,26 @@ class JobIndex:
         return bool(self.queued or self.admitted)
 
 
+class OldRules:
+    """The steps of old event levels that belong in the middle of a fold. Here they do nothing.
+
+    While `old_levels` folds an event, `State.old_rules` is its subclass. Today's folds call it without importing it.
+    """
+
+    def note_failure(self, state: State, job: str, run: Run, failure: RunFailure) -> None:
+        """A final failure was counted under the name `job`."""
+
+    def note_given_up_time(self, state: State, schedule: Schedule, reason: GivenUp) -> None:
+        """A missing time of this schedule was dropped."""
+
+    def values_of_earlier_failure(self, state: State, fault: Fault) -> tuple[SentValue, ...]:
+        """The shown values of the run that a message names, if that is not its job's last failure."""
+        return ()
+
+
+NO_OLD_RULES: Final = OldRules()
+
+
 class State:
     """The tables. `index` and `at` are those of the last record applied, and `chain` covers all records up to it.
 
@@ -616,9 +634,8 @@ class State:
     - `pool_use`: the number of slots in use of each pool that has any, without its `pool_holds`
     - `retired_pools`: those that the configuration has dropped, but that still limit the jobs in them
     - `removed_while_restricted`: when the last few jobs were removed for which `is_restricted` held
-    - `removed_jobs`: those whose runtime schedules may start another program (see `definitions.removed_jobs`)
     - `intended`: for each job, when each kind of its notices was last marked as intended (see `work.intended`)
-    - `skipped_times`: those that have no run, by schedule (see `work.skipped_times`); `outages`: the latest is last
+    - `outages`: the latest is last
     - `failed_runs`: by definition (see `work.failed_runs`); `given_up`: by a fault's key (see `work.given_up`)
     - `removed_times`: the missing times of declared schedules that are gone, by job (see `work.removed_times`)
     - `dismissed_runs`: the make-ups that were queued when their times were dismissed. The leader cancels them
@@ -627,6 +644,7 @@ class State:
     - `offers`: admission's cache of the next run of each queue. No fold may depend on it
     - `last_quiet`: the start and end of a recent long period without records. No fold may depend on it
     - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
+    - `removed_jobs`, `skipped_times`, `undone`: empty from event level 11 on. Only `old_levels` knows their rows
     """
 
     def __init__(self) -> None:
@@ -665,7 +683,6 @@ class State:
         self.pool_holds: dict[str, PoolHolds] = {}
         self.retired_pools: set[str] = set()
         self.removed_while_restricted: dict[str, int] = {}
-        self.removed_jobs: dict[str, RemovedJob] = {}
         self.dropped_follow_ups: dict[str, DroppedFollowUps] = {}
         self.queued = PackedTable()
         self.offers = Offers(self.queued.compare)
@@ -686,14 +703,12 @@ class State:
         self.notifications = Notifications()
         self.health = HealthTable()
         self.faults = ReportedFaults()
-        self.undone = UndoneTable()
         self.deferred_failures = DeferredFailures()
         self.intended: dict[str, dict[str, int]] = {}
         self.work = OutcomeTable()
         self.owed = OwedTable()
         self.failed_runs: dict[str, FailedRuns] = {}
         self.given_up: dict[str, GivenUpWork] = {}
-        self.skipped_times: dict[ScheduleId, bytes] = {}
         self.removed_times: dict[str, RemovedTimes] = {}
         self.dismissed_runs: dict[RunId, None] = {}
         self.unlisted = deque[FailureUnlisted]()
@@ -701,6 +716,10 @@ class State:
         self.counters = Counters()
         self.last_quiet = 0, 0
         self.restored_from = Index(0), b""
+        self.removed_jobs: dict[str, Any] = {}
+        self.skipped_times: dict[ScheduleId, bytes] = {}
+        self.undone: dict[str, dict[str, Any]] = {}
+        self.old_rules = NO_OLD_RULES
 
     def definition_for(self, job: str) -> Version | None:
         """The version that applies to triggers of this name: its own, or Default's. None before any is known."""

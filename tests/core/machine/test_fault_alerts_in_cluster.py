@@ -320,7 +320,8 @@ def test_outage_is_one_notice_although_the_leader_dies_amid_its_skips():
     scene.until(lambda: world.consistency.state.outages)
     name = leader_of(world).name
     world.crash(name)
-    assert len(world.consistency.state.skipped_times) < total
+    skipped, _ = world.consistency.state.outages[-1].skipped["fib"]
+    assert skipped < total
     (notice,) = scene.next_message()["Notices"]
     assert notice["Text"].endswith(f", so {total} scheduled times were skipped: fib ({total})")
     world.boot(name)

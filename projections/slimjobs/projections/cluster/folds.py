@@ -10,12 +10,10 @@ from slimjobs.eventlog.events import cluster
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged
 from slimjobs.eventlog.events.retention import HistoryDropped
-from slimjobs.projections.definitions.removal_folds import note_level
 from slimjobs.projections.queues.slots import set_predecessors
 from slimjobs.projections.runs.tables import keep_finished
 from slimjobs.projections.state import EFFECTS, ClockState, Condition, State, unpack_finished
 from slimjobs.projections.topic import SnapshotTable, Topic, UnexpectedEvent, mapping_table, no_change
-from slimjobs.projections.work import list_upgrade
 from slimjobs.projections.work.catch_up import note_lost_events
 
 FORMER_MEMBERS_KEPT: Final = 1_000
@@ -70,8 +68,6 @@ def _archive_forgotten(state: State, event: ArchiveForgotten) -> None:
 
 
 def _level_raised(state: State, event: cluster.LevelRaised) -> None:
-    note_level(state, event.level)
-    list_upgrade.note_level(state, event.level)
     state.level = event.level
 
 

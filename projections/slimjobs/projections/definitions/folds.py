@@ -10,7 +10,6 @@ import msgspec
 from slimjobs.eventlog.events import cluster
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.projections.definitions.removal_folds import note_removed_definition
-from slimjobs.projections.definitions.removed_jobs import RemovedJob
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.queues.lanes import count_names
 from slimjobs.projections.queues.restrictions import update_operator_limit
@@ -34,7 +33,6 @@ def _declared(state: State, event: cluster.DefinitionDeclared) -> None:
     state.versions[event.number] = Version(event.number, event.name, event.source, event.definition)
     state.next_version = event.number + 1
     state.configured = True
-    state.removed_jobs.pop(event.name, None)
     state.health.expect(event.name, event.definition.expect_success_seconds, state.at)
     queue = state.queues.get(event.name)
     if queue is None:
@@ -69,7 +67,7 @@ def _removed(state: State, event: cluster.DefinitionRemoved) -> None:
         removals[event.name] = state.at
         if len(removals) > REMOVALS_KEPT:
             del removals[min(removals, key=lambda name: (removals[name], name))]
-    note_removed_definition(state, event.name, definition)
+    note_removed_definition(state, event.name)
     state.schedules.hide(event.name, definition.visibility is Visibility.PRIVATE)
     _set_visibility(state, state.queues[event.name], is_public=False)
     drop_version_if_unused(state, number)
@@ -104,8 +102,6 @@ def _discovery_refused(state: State, event: cluster.DiscoveryRefused) -> None:
 
 def _reset_clock(state: State, at: int) -> None:
     state.removed_while_restricted = {name: min(when, at) for name, when in state.removed_while_restricted.items()}
-    for name, removed in state.removed_jobs.items():
-        state.removed_jobs[name] = msgspec.structs.replace(removed, at=min(removed.at, at))
     state.woken_at = {name: min(when, at) for name, when in state.woken_at.items()}
     for name, dependency in state.dependencies.items():
         state.dependencies[name] = msgspec.structs.replace(dependency, since=min(dependency.since, at))
@@ -163,7 +159,6 @@ TOPIC: Final = Topic(
         SnapshotTable(2, _DependencyRow, _dependency_rows, _restore_dependency),
         mapping_table(10, tuple[str, tuple[str, ...]], lambda state: state.refused),
         mapping_table(12, tuple[str, DefinitionCounters], lambda state: state.counters.by_name, sort=False),
-        mapping_table(13, tuple[str, RemovedJob], lambda state: state.removed_jobs),
         SnapshotTable(87, str, lambda state: sorted(state.woken), lambda state, name: state.woken.add(name)),
         mapping_table(88, tuple[str, int], lambda state: state.woken_at),
         mapping_table(109, tuple[str, int], lambda state: state.removed_while_restricted),

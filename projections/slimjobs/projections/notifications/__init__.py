@@ -5,5 +5,5 @@ It stays in the state until the leader records that it was delivered or given up
 did not. The state has no URL or secret of a webhook. Begin with `tables` and `run_folds`.
 
 A webhook can also subscribe to `Faults`: the alerts that the leader writes about everything that is wrong. For these,
-`faults` remembers what was reported, and `undone` the work that must succeed before a fault is resolved.
+`faults` remembers what was reported.
 """

@@ -48,10 +48,15 @@ class DeferredFailures(dict[RunId, bytes]):
         return self.size + ROW_BYTES + len(encode((failure,))) <= MAX_BYTES
 
     def has_failure_of(self, run: RunId) -> bool:
-        """Searching for the id saves decoding every row."""
-        packed_id = encode(run_id_text(run))
-        rows = (unpack_failures(packed) for packed in self.values() if packed_id in packed)
-        return any(failure.run.run == run for row in rows for failure in row)
+        return self.deferred_to(run) is not None
+
+    def deferred_to(self, failed: RunId) -> RunId | None:
+        """The run for which this run's failure waits. Searching for the id saves decoding every row."""
+        packed_id = encode(run_id_text(failed))
+        for newer, packed in self.items():
+            if packed_id in packed and any(failure.run.run == failed for failure in unpack_failures(packed)):
+                return newer
+        return None
 
     def add(self, run: RunId, failures: Sequence[RunFailure]) -> None:
         if failures:

@@ -27,13 +27,12 @@ from slimjobs.eventlog.events.notifications import (
 )
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp
-from slimjobs.projections.notifications import skip_folds, tables, undone_folds
+from slimjobs.projections.notifications import skip_folds, tables
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import JobHealth
 from slimjobs.projections.notifications.parameters import aliases_of_faults, parameters_of_faults
-from slimjobs.projections.notifications.undone import UndoneList
 from slimjobs.projections.state import State
-from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table, one_per_block
+from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.work import given_up_folds, outage_folds
 
 
@@ -67,7 +66,6 @@ def _mark_recovered(state: State, event: JobRecovered) -> None:
 
 def _update_reported_faults(state: State, event: FaultsChanged) -> None:
     state.faults.update(event)
-    undone_folds.note_report(state, event)
     given_up_folds.forget_ended(state)
     outage_folds.note_webhooks(state, event)
 
@@ -103,7 +101,6 @@ def _save_reported_faults(state: State) -> list[ReportedFaults]:
 
 def _reset_clock(state: State, at: int) -> None:
     state.faults.rebase(at)
-    state.undone.rebase(at)
     state.deferred_failures.rebase(at)
     state.notifications.rebase(at)
     state.health.rebase(at)
@@ -147,7 +144,6 @@ TOPIC: Final = Topic(
             save=_save_reported_faults,
             restore=lambda state, row: setattr(state, "faults", row),
         ),
-        mapping_table(69, tuple[str, dict[str, UndoneList]], lambda state: state.undone),
         SnapshotTable(
             70,
             tuple[RunId, bytes],

@@ -83,5 +83,4 @@ def _values_of(state: State, fault: Fault) -> tuple[SentValue, ...]:
     failures = state.faults.failures.get(fault.job)
     if failures is not None and failures.last == fault.failed_run:
         return failures.parameters
-    undone = state.undone.last_failure(fault.job, fault.key)
-    return undone.parameters if undone is not None and undone.run == fault.failed_run else ()
+    return state.old_rules.values_of_earlier_failure(state, fault)

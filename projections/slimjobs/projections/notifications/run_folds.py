@@ -16,7 +16,6 @@ from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FailedRun
 from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.notifications import undone_folds
 from slimjobs.projections.notifications.deferred_failures import RunFailure
 from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
 from slimjobs.projections.notifications.parameters import aliases_to_send, values_to_send
@@ -41,9 +40,7 @@ def notify_of_end(state: State, run: Run, schedule: ScheduleId | None, *, is_def
     health_before = state.health.of(version.name)
     if state.level >= HEALTH_LEVEL and version.name in state.current:
         _update_health(state, version.name, run, health_before)
-    if run.status is RunStatus.SUCCEEDED:
-        undone_folds.note_success(state, run, schedule)
-    elif state.level >= FAULTS_LEVEL and not is_deferred:
+    if run.status is not RunStatus.SUCCEEDED and state.level >= FAULTS_LEVEL and not is_deferred:
         count_failure(state, run, failure_of(state, run, failed_run(run), schedule))
     for subscription in version.definition.notify:
         outcome = _outcome_to_report(run, health_before, state.health.of(version.name), subscription.on)
@@ -188,7 +185,7 @@ def count_failure(state: State, run: Run, failure: RunFailure) -> None:
     state.faults.add_failure(
         job, failure.run, failure.parameters, aliased_schedule, state.level, is_triggered=schedule is None
     )
-    undone_folds.note_failure(state, job, run, failure)
+    state.old_rules.note_failure(state, job, run, failure)
 
 
 def _join_list(state: State, run: Run, failure: RunFailure) -> bool:

@@ -17,7 +17,6 @@ from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
-from slimjobs.projections.notifications import undone_folds
 from slimjobs.projections.notifications.deferred_failures import DEFERRAL_LEVEL, RunFailure
 from slimjobs.projections.notifications.run_folds import count_failure, failed_run, failure_of
 from slimjobs.projections.queues.lanes import replaceable_runs
@@ -67,7 +66,6 @@ def note_end(state: State, run: Run) -> bool:
         if newer is None or not _has_room(state, failure):
             return False
         state.deferred_failures.add(newer, (failure,))
-        undone_folds.note_replacement(state, run, newer)
     work.note_deferral(state, run)
     return True
 

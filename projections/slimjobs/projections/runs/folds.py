@@ -15,9 +15,7 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections import state as projection_state
 from slimjobs.projections import topic
 from slimjobs.projections.metrics.counters import DELETED, INTERRUPTED_LEVEL, OTHER, REASONS, SUCCEEDED
-from slimjobs.projections.notifications import undone_folds
 from slimjobs.projections.notifications.run_folds import notify_of_deletion, notify_of_end
-from slimjobs.projections.notifications.undone import REQUESTED_LEVEL
 from slimjobs.projections.queues.holds import HOLDS_LEVEL, start_time
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.queues.slots import release_slot
@@ -29,7 +27,6 @@ from slimjobs.projections.runs.states import ACTIVE_GROUP_EVENTS, RUN_STATES, Ru
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work import failed_run_folds, given_up_folds, last_outcomes, outcome_folds, removed_time_folds
 from slimjobs.projections.work import run_folds as work
-from slimjobs.projections.work.failed_runs import LIST_LEVEL
 
 FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT = 8, 56
 
@@ -71,9 +68,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         queued.first_try = previous.first_try if previous.requeues else previous.run
         queued.tried_ms = previous.tried_ms + state.at - previous.admitted_at
         queued.previous_failure = tries.failure_to_keep(state, event, previous)
-        queued.is_requested = previous.is_requested
-    elif event.retry_of is not None and REQUESTED_LEVEL <= state.level < LIST_LEVEL:
-        queued.is_requested = event.scheduled_at is not None
+        queued.is_requested = previous.is_requested  # a run from event level 10 may have it
     version = state.versions[event.definition]
     queue = state.queues[version.name]
     queue.counters.accepted += 1
@@ -83,7 +78,6 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
     mark_active_runs(state, event)
     state.schedules.record_trigger(event, version.definition, state.level)
     work.note_enqueued(state, event, version.definition)
-    undone_folds.note_enqueued(state, event)
     failed_run_folds.note_unfinished(state, event.run, version)
     if event.retry_of is not None:
         given_up_folds.note_retry(state, event)
@@ -278,8 +272,6 @@ def _note_replaced(state: projection_state.State, run_id: RunId, newer: RunId | 
     queued = projection_state.unpack_queued(packed)
     run = _unadmitted_run(state, run_id, projection_state.queued_numbers(packed), queued)
     deferral.note_replacement(state, run, tries.failure_before(state, run, queued.previous_failure), newer)
-    if newer is not None:
-        undone_folds.note_replacement(state, run, newer)
 
 
 def _record_late_event(

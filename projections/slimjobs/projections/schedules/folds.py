@@ -6,9 +6,7 @@ from typing import Final
 
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
-from slimjobs.projections.definitions.removal_folds import note_removed_schedule
 from slimjobs.projections.notifications.skip_folds import notify_of_skip
-from slimjobs.projections.notifications.undone_folds import note_requested
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import (
     EVERY_TIME_LEVEL,
@@ -23,7 +21,7 @@ from slimjobs.projections.schedules.tables import (
 from slimjobs.projections.state import ClockState, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import FireOutcome
-from slimjobs.projections.work import catch_up, outage_folds, skipped_times
+from slimjobs.projections.work import catch_up, outage_folds
 from slimjobs.projections.work import schedule_folds as work
 from slimjobs.projections.work.owed import Claim, Owed, Pending
 
@@ -48,17 +46,11 @@ def _replaced(state: State, event: schedules.ScheduleAdded) -> None:
 
 
 def _removed(state: State, event: schedules.ScheduleRemoved) -> None:
-    job = state.schedules.by_id[event.schedule].job
     work.note_removal(state, event)
     if event.successor is not None:
         state.faults.follow_edit(event.schedule, event.successor)
-        state.undone.follow_edit(job, event.schedule, event.successor)
-    else:
-        state.skipped_times.pop(event.schedule, None)
     state.schedules.leave(event.schedule)
     state.schedules.removed_at = state.at
-    if event.successor is None:
-        note_removed_schedule(state, job)
 
 
 def _paused(state: State, event: schedules.SchedulePaused) -> None:
@@ -89,7 +81,6 @@ def _set_due(state: State, schedule: Schedule) -> None:
 def _fired(state: State, event: schedules.ScheduleFired) -> None:
     schedule, late_ms = state.schedules.by_id[event.schedule], max(state.at - event.instant, 0)
     _count_due(state, event.schedule, FireOutcome.LATE if late_ms > LATE_MS else FireOutcome.FIRED, 1)
-    skipped_times.forget_if_over(state, schedule)
     schedule.last_fired, schedule.next_due = event.instant, event.next_due
     for run in event.replaced:
         state.schedules.record_replacement(schedule, run)
@@ -105,7 +96,6 @@ def _fired(state: State, event: schedules.ScheduleFired) -> None:
 
 def _skipped(state: State, event: schedules.ScheduleSkipped) -> None:
     _count_due(state, event.schedule, event.reason, event.count)
-    skipped_times.note_skip(state, event)
     outage_folds.note_skip(state, event)
     given_up = work.note_skip(state, event)
     skip_instants(state, event)
@@ -132,14 +122,10 @@ def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     schedule, late_ms = state.schedules.by_id[event.schedule], state.at - event.instant
     for run in event.replaced:
         state.schedules.record_replacement(schedule, run)
-    is_by_leader = event.was_refused or event.instant == schedule.blocked_instant
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
     claim = Claim.REFUSED if event.was_refused else Claim.REPEAT
     work.mark_pending(state, event.schedule, Pending(event.instant, claim, event.run))
     work.take_over(state, event.schedule, event.instead_of, event.instant)
-    skipped_times.note_make_up(state, event)
-    if not is_by_leader:
-        note_requested(state, event.run)
     tracks_runs = schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
     if schedule.plan.catches_up or (event.was_refused and tracks_runs):
         state.schedules.add_unfinished(schedule, event.run)

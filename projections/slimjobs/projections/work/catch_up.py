@@ -23,11 +23,10 @@ from msgspec.structs import replace
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunSucceeded
 from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy, ScheduleId
-from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.work import failed_run_folds, given_up_folds
-from slimjobs.projections.work.given_up import NamedWork
+from slimjobs.projections.work.given_up import GivenUp, NamedWork
 from slimjobs.projections.work.owed import SURE_ENTRIES, Claim, Owed, SkipNotification
 from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY, MISSING, Cause, Unlisted, Unmet, unpack
 
@@ -163,10 +162,7 @@ def giving_up(state: State, schedule: Schedule, reason: GivenUp) -> Iterator[Non
     items = items_before - count_items(state, schedule)
     named = _dropped_times(state, schedule, packed, reason)
     given_up_folds.note(state, schedule.job, items or 1, islice(named, items or 1), is_missing=items > 0)
-    for key, work in state.undone.get(schedule.job, {}).items():
-        row = state.faults.by_key.get(key)
-        if work.follows_owed_times and (row is None or row.schedule in (None, schedule.schedule)):
-            work.given_up = reason
+    state.old_rules.note_given_up_time(state, schedule, reason)
 
 
 def _dropped_times(state: State, schedule: Schedule, packed: bytes, reason: GivenUp) -> Iterator[NamedWork]:

@@ -9,18 +9,18 @@ Take a job whose runs for the customers A and B have failed, in this order:
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import OpenFailure, RunDismissed, ScheduleDismissed, ScheduleId
-from slimjobs.projections.notifications.undone import GivenUp, Undone
 from slimjobs.projections.runs.follow_ups import next_try_id
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import catch_up, failed_run_folds, given_up_folds
-from slimjobs.projections.work.failed_run_folds import is_unfinished
 from slimjobs.projections.work.failed_runs import LIST_LEVEL, Field
+from slimjobs.projections.work.given_up import GivenUp
 from slimjobs.projections.work.outcomes import JobOutcomes
 from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.queries import has_failed_schedule, owing_schedules
@@ -29,8 +29,13 @@ from slimjobs.projections.work.run_folds import give_up_time
 from slimjobs.projections.work.schedule_folds import mark_unmet
 from slimjobs.projections.work.unmet import Cause, Unmet
 
-_HasTime = Callable[[ScheduleId | None, int | None], bool]
-"""Whether a dismissal covers this schedule's time."""
+
+class DismissedWork(NamedTuple):
+    """What the dismissal of a schedule or a run covers."""
+
+    runs: list[RunId]
+    has_time: Callable[[ScheduleId | None, int | None], bool]
+    """Whether it covers this schedule's time."""
 
 
 def definitions_of(state: State, job: str) -> list[str]:
@@ -58,15 +63,6 @@ def last_dismissal(state: State, job: str) -> int | None:
     own = state.work.of(job).dismissed_at
     under_default = None if job in state.current else state.work.of(DEFAULT_DEFINITION).last_dismissal_of(job)
     return max(filter(None, (own, under_default)), default=None)
-
-
-def drop_undone(state: State, job: str, is_dismissed: Callable[[Undone], bool]) -> None:
-    """Removes dismissed work from the faults of this job, so that no message advises it."""
-    for fault in state.undone.get(job, {}).values():
-        kept = tuple(each for each in fault.undone if not is_dismissed(each))
-        if len(kept) < len(fault.undone):
-            fault.undone = kept
-            fault.given_up = GivenUp.DISMISSED
 
 
 def queued_make_ups(state: State, schedule: Schedule) -> Iterable[RunId]:
@@ -120,16 +116,19 @@ def drop_all_owed_times(state: State, job: str) -> None:
     given_up_folds.note(state, job, unnamed, ())
 
 
-def apply_to_schedule(state: State, event: ScheduleDismissed) -> None:
+def work_of_schedule(event: ScheduleDismissed) -> DismissedWork:
     def has_time(schedule: ScheduleId | None, instant: int | None) -> bool:
         return schedule == event.schedule and event.instant in (None, instant)
 
+    return DismissedWork(_parsed(event.run_ids), has_time)
+
+
+def apply_to_schedule(state: State, event: ScheduleDismissed) -> None:
     if event.instant is None:
         drop_owed_times(state, state.schedules.by_id[event.schedule])
-        state.skipped_times.pop(event.schedule, None)  # the make-up command leaves these out, so no message counts them
     else:
         _drop_time(state, state.schedules.by_id[event.schedule], event.instant)
-    _drop_failures(state, event, _parsed(event.run_ids), has_time)
+    _drop_failures(state, event, work_of_schedule(event))
 
 
 def _drop_time(state: State, schedule: Schedule, instant: int) -> None:
@@ -139,18 +138,25 @@ def _drop_time(state: State, schedule: Schedule, instant: int) -> None:
     give_up_time(state, schedule, instant, GivenUp.DISMISSED)
 
 
-def apply_to_run(state: State, event: RunDismissed) -> None:
-    runs = _parsed((event.run_id, *event.run_ids))
+def work_of_run(state: State, event: RunDismissed) -> DismissedWork:
+    """Call it before the dismissal is applied."""
     times = {(event.schedule, event.instant)} if event.schedule else set()
     for schedule, unmet in dismissed_times(state, event):
         times.add((schedule.schedule, unmet.instant))  # an edit may have changed both since the run
+    runs = _parsed((event.run_id, *event.run_ids))
+    return DismissedWork(runs, lambda schedule, instant: (schedule, instant) in times)
+
+
+def apply_to_run(state: State, event: RunDismissed) -> None:
+    dismissed = work_of_run(state, event)
+    for schedule, unmet in dismissed_times(state, event):
         _drop_time(state, schedule, unmet.instant)
         other = event.neighbour
         if other is not None and other.instant is not None:
             # Its input is unknown, so the remedy is a new run instead of a retry.
             failed = Unmet(other.instant, Cause.FAILED, parse_run_id(other.run_id), other.ended_at, is_outdated=True)
             mark_unmet(state, schedule.schedule, failed)
-    _drop_failures(state, event, runs, lambda schedule, instant: (schedule, instant) in times)
+    _drop_failures(state, event, dismissed)
 
 
 def dismissed_times(state: State, event: RunDismissed) -> list[tuple[Schedule, Unmet]]:
@@ -178,17 +184,10 @@ def _parsed(run_ids: Collection[str]) -> list[RunId]:
     return list(filter(None, map(parse_run_id, run_ids)))
 
 
-def _drop_failures(
-    state: State, event: ScheduleDismissed | RunDismissed, runs: list[RunId], has_time: _HasTime
-) -> None:
-    def is_dismissed(work: Undone) -> bool:
-        is_covered = work.run in runs or has_time(work.schedule, work.scheduled_at)
-        return is_covered and not is_unfinished(state, work.run)
-
+def _drop_failures(state: State, event: ScheduleDismissed | RunDismissed, dismissed: DismissedWork) -> None:
+    runs, has_time = dismissed
     definitions = definitions_of(state, event.job)
     state.deferred_failures.drop(lambda each: each.run.run in runs or has_time(each.schedule, each.scheduled_at))
-    for name in {event.job, *definitions}:
-        drop_undone(state, name, is_dismissed)
     for definition in {event.job: None, **dict.fromkeys(definitions)}:
         failed_run_folds.give_up(state, definition, lambda entry: entry.run in runs, GivenUp.DISMISSED)
     for definition in definitions:

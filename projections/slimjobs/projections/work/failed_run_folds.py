@@ -23,7 +23,6 @@ from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.roles import NOTIFICATION_OWNER
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import FailureUnlisted, WorkOutcome
-from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.queues.lanes import replaceable_runs
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
 from slimjobs.projections.schedules.inputs import effective_input
@@ -38,19 +37,19 @@ from slimjobs.projections.work.failed_runs import (
     FailedRuns,
     Field,
 )
-from slimjobs.projections.work.given_up import NamedWork
+from slimjobs.projections.work.given_up import GivenUp, NamedWork
 from slimjobs.projections.work.queries import owing_schedules
-from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY, Cause
+from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY
 
 MAX_EXAMINED: Final = 10
 """A failure looks at so many active and queued runs for one with its work. Others are noticed when they start."""
 
-_ANY_TIME: Final = b"a"
+ANY_TIME: Final = b"a"
 OWN_TIME: Final = b"t"
 """The first byte of a work's digest says whether the work is that of one scheduled time."""
 
 
-class _Work(NamedTuple):
+class RunWork(NamedTuple):
     """What a run does. The fields are those of `Failed`."""
 
     event: RunEnqueued
@@ -59,37 +58,37 @@ class _Work(NamedTuple):
     parent: RunId
 
 
-def _digest(*values: object) -> bytes:
+def work_digest(*values: object) -> bytes:
     return blake2b(encode(values), digest_size=len(NO_INPUT)).digest()
 
 
 def name_digest(job: str) -> bytes:
-    return _digest(job)[:4]
+    return work_digest(job)[:4]
 
 
-def _work_of(state: State, event: RunEnqueued, inherited: bytes) -> _Work:
+def _work_of(state: State, event: RunEnqueued, inherited: bytes) -> RunWork:
     """`inherited` is the work that the run has taken over from its parent, or from the run that it repeats."""
     definition = state.versions[event.definition].definition
     overrides, parent = _without_parent(event.overrides)
-    own_input = _digest(event.job, event.path, effective_input(overrides, definition))
+    own_input = work_digest(event.job, event.path, effective_input(overrides, definition))
     is_external = event.external is True
     if definition.group_of and event.scheduled_at is None:  # its work is in its items
-        work = _digest(event.retry_of or event.run)
+        work = work_digest(event.retry_of or event.run)
         own_input = NO_INPUT
     elif definition.replace_queued and overrides.concurrency_key is not None:
-        work = _digest(event.job, overrides.concurrency_key, is_external)
+        work = work_digest(event.job, overrides.concurrency_key, is_external)
         own_input = NO_INPUT
     else:
-        work = _digest(own_input, parent, is_external)
-    work = inherited or _with_own_time(_ANY_TIME + work, definition, event.scheduled_at)
-    return _Work(event, work, own_input if work.startswith(_ANY_TIME) else NO_INPUT, parent)
+        work = work_digest(own_input, parent, is_external)
+    work = inherited or _with_own_time(ANY_TIME + work, definition, event.scheduled_at)
+    return RunWork(event, work, own_input if work.startswith(ANY_TIME) else NO_INPUT, parent)
 
 
 def _with_own_time(work: bytes, definition: Definition, instant: int | None) -> bytes:
     """Only for new work: a retry must still match its entry after the job has got `CatchUpSeconds`."""
     if definition.catch_up_seconds is None or instant is None or work.startswith(OWN_TIME):
         return work
-    return OWN_TIME + _digest(work, instant)
+    return OWN_TIME + work_digest(work, instant)
 
 
 def _without_parent(overrides: Overrides) -> tuple[Overrides, RunId]:
@@ -100,26 +99,26 @@ def _without_parent(overrides: Overrides) -> tuple[Overrides, RunId]:
     return overrides, NO_RUN
 
 
-def _work_of_run(state: State, run: Run) -> _Work:
+def work_of_run(state: State, run: Run) -> RunWork:
     event = state.with_input(run).events[0].event
     assert isinstance(event, RunEnqueued)
     return _work_of(state, event, run.work)
 
 
-def _work_of_unfinished(state: State, run: RunId) -> _Work:
+def _work_of_unfinished(state: State, run: RunId) -> RunWork:
     if run in state.active:
-        return _work_of_run(state, state.active[run])
+        return work_of_run(state, state.active[run])
     packed = state.queued[run]
     queued = unpack_queued(packed)
     return _work_of(state, queued.enqueued(run, queued_numbers(packed).definition), queued.work)
 
 
-def _work_of_follow_up(parent: _Work, *, on_failure: bool) -> bytes:
+def _work_of_follow_up(parent: RunWork, *, on_failure: bool) -> bytes:
     """A job may be a follow-up of both kinds. The success of one does not do the work of the other."""
-    return parent.work[:1] + _digest(parent.work, on_failure)
+    return parent.work[:1] + work_digest(parent.work, on_failure)
 
 
-def _done_by(row: FailedRuns, run: _Work) -> list[int]:
+def _done_by(row: FailedRuns, run: RunWork) -> list[int]:
     """The positions of the entries whose work this run does. A run for an earlier scheduled time does no later one."""
     positions = row.find(Field.WORK, run.work)
     if run.input != NO_INPUT and run.parent == NO_RUN:
@@ -154,7 +153,7 @@ def inherited_work(state: State, event: RunEnqueued) -> bytes:
     if original is None:
         return b""
     is_group = state.versions[original.definition].definition.group_of
-    return _work_of_run(state, original).work if is_group else original.work
+    return work_of_run(state, original).work if is_group else original.work
 
 
 def note_unfinished(state: State, run: RunId, version: Version) -> None:
@@ -174,7 +173,7 @@ def note_follow_up(state: State, event: runs.FollowUpEvent) -> None:
     parent = state.active_or_finished(event.run)
     if state.level < LIST_LEVEL or parent is None:
         return
-    of_parent = _work_of_run(state, parent)
+    of_parent = work_of_run(state, parent)
     work = _work_of_follow_up(of_parent, on_failure=bool(parent.reason))
     target = state.versions[state.current.get(event.target, parent.definition)].definition
     work = _with_own_time(work, target, parent.scheduled_at)
@@ -193,7 +192,7 @@ def note_follow_up(state: State, event: runs.FollowUpEvent) -> None:
 
 def note_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
     """`run` is the last run that was to do the work: the failed run, its next try, or a run that replaced it."""
-    work = _work_of_run(state, run)
+    work = work_of_run(state, run)
     owing = (owed for schedule, owed in owing_schedules(state, run.job) if not schedule.is_paused)
     name = state.versions[run.definition].name
     is_listed = name in state.failed_runs and state.failed_runs[name].find(Field.WORK, work.work)
@@ -201,7 +200,7 @@ def note_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
         if owed.by_hand == run.run and owed.has(*LISTED_WITHOUT_KEY):  # it was to do a schedule's missing work
             note_unlisted(state, name, failed, WorkOutcome.MERGED, owed.failure and owed.failure.run)
             return
-    entry = _entry(work, failed, failed_at, run.admission)._replace(may_have_run=run.reason == runs.RECOVERED)
+    entry = new_entry(work, failed, failed_at, run.admission)._replace(may_have_run=run.reason == runs.RECOVERED)
     _join(state, name, work, entry)
 
 
@@ -210,7 +209,7 @@ def note_failed_time(state: State, run: Run) -> None:
     name = state.versions[run.definition].name
     row = state.failed_runs.get(name)
     if row is not None:
-        _remove(state, name, row.find(Field.WORK, _work_of_run(state, run).work), WorkOutcome.MERGED, run.run)
+        _remove(state, name, row.find(Field.WORK, work_of_run(state, run).work), WorkOutcome.MERGED, run.run)
         _drop_if_empty(state, name)
 
 
@@ -221,10 +220,10 @@ def _note_dropped(state: State, event: runs.FollowUpDropped, parent: RunEnqueued
     work = _work_of(state, enqueued, inherited)._replace(parent=event.run)
     if state.versions[number].definition.parameters:  # only the leader has seen the values that it would have got
         work = work._replace(input=NO_INPUT)
-    _join(state, event.target, work, _entry(work, run, state.at, state.next_admission)._replace(is_dropped=True))
+    _join(state, event.target, work, new_entry(work, run, state.at, state.next_admission)._replace(is_dropped=True))
 
 
-def _entry(work: _Work, run: RunId, at: int, admission: int) -> Failed:
+def new_entry(work: RunWork, run: RunId, at: int, admission: int) -> Failed:
     event = work.event
     return Failed(
         at=at,
@@ -242,7 +241,7 @@ def _entry(work: _Work, run: RunId, at: int, admission: int) -> Failed:
     )
 
 
-def _join(state: State, name: str, work: _Work, new: Failed) -> None:
+def _join(state: State, name: str, work: RunWork, new: Failed) -> None:
     """The new entry replaces that of the same work."""
     row = state.failed_runs.setdefault(name, FailedRuns())
     same = row.find(Field.WORK, work.work)
@@ -266,7 +265,7 @@ def _join(state: State, name: str, work: _Work, new: Failed) -> None:
         state.failed_runs[longest].count_oldest()
 
 
-def _unfinished_with_work(state: State, name: str, failed: _Work, entry: Failed) -> Iterator[RunId]:
+def _unfinished_with_work(state: State, name: str, failed: RunWork, entry: Failed) -> Iterator[RunId]:
     queue = state.queues.get(name)
     if queue is None:
         return
@@ -289,7 +288,7 @@ def note_success(state: State, run: Run) -> None:
     names = [name for name in {run.job, version.name} if given_up_folds.has_rows(state, name)]
     if row is None and not after_failure and not names:
         return
-    work = _work_of_run(state, run)
+    work = work_of_run(state, run)
     for name in names:
         given_up_folds.note_done(state, name, lambda each: each.work == work.work)
     for name in after_failure:
@@ -340,7 +339,7 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunFailed | runs.RunD
             return
         if event.stays_owed and enqueued.requeues and not is_scheduled:  # so the failure before this try is final
             admission = state.next_admission if active is None else active.admission
-            _join(state, name, work, _entry(work, enqueued.retry_of, state.at, admission))
+            _join(state, name, work, new_entry(work, enqueued.retry_of, state.at, admission))
     _pass_to_other_run(state, name, work)
     is_still_owed = event.stays_owed and state.owed.schedule_of(event.run) is not None
     is_lost = not (is_still_owed or state.owed.is_settled(event.run))
@@ -348,7 +347,7 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunFailed | runs.RunD
     given_up_folds.note_cancellation(state, enqueued.job, named, is_lost=is_lost)
 
 
-def _pass_to_other_run(state: State, name: str, stopped: _Work) -> None:
+def _pass_to_other_run(state: State, name: str, stopped: RunWork) -> None:
     row = state.failed_runs.get(name, FailedRuns())
     for position in row.find(Field.WORK, stopped.work):
         entry = row.at(position)
@@ -439,24 +438,3 @@ def reset_clock(state: State, at: int) -> None:
         row.counted_since = min(row.counted_since, at)
         row.counted_until = min(row.counted_until, at)
         row.succeeded_at = min(row.succeeded_at, at)
-
-
-# Below the event level ----------------------------------------------------------------------------------------------
-
-
-def list_of(state: State, definition: str) -> FailedRuns:
-    """Below the event level, a job's last failure is its one entry, and any success ends it."""
-    if state.level >= LIST_LEVEL:
-        return state.failed_runs.get(definition) or FailedRuns()
-    row = FailedRuns()
-    for failure in {each.run: each for each in state.work.of(definition).open_failures()}.values():
-        owing = owing_schedules(state, failure.job) if failure.is_scheduled else ()
-        if is_unfinished(state, failure.requeued_as) or any(owed.has(Cause.FAILED) for _, owed in owing):
-            continue
-        if state.deferred_failures.has_failure_of(failure.run):  # it waits for a newer run, as for a next try
-            continue
-        run = state.active_or_finished(failure.run)
-        unknown = _Work(RunEnqueued(failure.run, failure.job, 0), _ANY_TIME + _digest(failure.run), NO_INPUT, NO_RUN)
-        entry = _entry(unknown if run is None else _work_of_run(state, run), failure.run, failure.at, failure.admission)
-        row.add(entry._replace(ends_with_any_success=True))
-    return row

@@ -25,7 +25,6 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleDismissed,
     ScheduleId,
 )
-from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.topic import SnapshotTable, Topic, in_batches, mapping_table, one_per_block
@@ -36,11 +35,10 @@ from slimjobs.projections.work import (
     last_outcomes,
     outage_folds,
     removed_time_folds,
-    skipped_times,
     usual_time,
 )
 from slimjobs.projections.work.failed_runs import FailedRuns
-from slimjobs.projections.work.given_up import GivenUpWork
+from slimjobs.projections.work.given_up import GivenUp, GivenUpWork
 from slimjobs.projections.work.outcomes import NAMES_LEVEL, JobOutcomes
 from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.removed_times import RemovedTimes
@@ -53,7 +51,6 @@ OwedRow = tuple[ScheduleId, Owed]
 
 def _apply_dismissal(state: State, event: JobDismissed) -> None:
     intended.mark(state, event)  # silences the job's notices that the event names, such as a long pause
-    state.removed_jobs.pop(event.job, None)  # only event level 10 has such rows
     for job in _covered(state, event.job, state.schedules.by_job):
         dismissal_folds.drop_all_owed_times(state, job)
     for job in removed_times_of_dismissed(state, event.job):
@@ -98,7 +95,6 @@ def _dismiss_failures(state: State, definition: str, dismissed: str) -> None:
         outcomes.dismissed_at = state.at
     else:
         outcomes.note_dismissed_name(dismissed, state.at)
-        dismissal_folds.drop_undone(state, definition, lambda work: work.job == dismissed)
     outcomes.pause_lost_at = None
     for outcome in outcomes.outcomes:
         if is_dismissed(outcome.job):
@@ -116,7 +112,6 @@ def _note_recorded(state: State, _: FailureUnlisted) -> None:
 def _reset_clock(state: State, at: int) -> None:
     intended.reset_clock(state, at)
     last_outcomes.reset_clock(state, at)
-    skipped_times.reset_clock(state, at)
     outage_folds.reset_clock(state, at)
     state.owed.rebase(at)
     failed_run_folds.reset_clock(state, at)
@@ -164,7 +159,6 @@ TOPIC: Final = Topic(
     tables=(
         last_outcomes.TABLE,
         intended.TABLE,
-        skipped_times.TABLE,
         outage_folds.TABLE,
         mapping_table(58, tuple[str, RemovedTimes], lambda state: state.removed_times),
         SnapshotTable(

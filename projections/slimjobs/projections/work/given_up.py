@@ -9,13 +9,27 @@ A row lasts until that message is recorded. `given_up_folds` changes them.
 
 from __future__ import annotations
 
+import enum
+
 import msgspec
 
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
+
+
+@added(11, "SUPERSEDED", "EXPIRED", "UNKNOWN")
+class GivenUp(enum.StrEnum):
+    """Why missing work will get no success."""
+
+    CANCELLED = "Cancelled"
+    DISMISSED = "Dismissed"
+    OUT_OF_BOUNDS = "OutOfBounds"
+    REMOVED = "Removed"
+    SUPERSEDED = "Superseded"  # by a later run, since any success counts
+    EXPIRED = "Expired"
+    UNKNOWN = "Unknown"  # it was noted below event level 11
 
 
 @added(LIST_LEVEL)

@@ -7,8 +7,7 @@ from itertools import islice
 from typing import Final
 
 from slimjobs.eventlog.events.faults import failure_key
-from slimjobs.eventlog.events.runs import RunEnqueued, RunId
-from slimjobs.projections.notifications.undone import GivenUp
+from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.projections.state import State
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
 from slimjobs.projections.work.given_up import GivenUpWork, NamedWork
@@ -70,15 +69,4 @@ def forget_ended(state: State) -> None:
 
 
 def of_fault(state: State, job: str, key: str) -> GivenUpWork:
-    """Below the event level, it follows from the older record of undone work, which only failures have in any case."""
-    if state.level >= LIST_LEVEL:
-        return state.given_up.get(key) or GivenUpWork(job)
-    older = state.undone.of(job, key)
-    if older is None or not older.is_complete:
-        return GivenUpWork(job, 1, (NamedWork(GivenUp.UNKNOWN),))
-    runs: list[RunId | None] = [each.next_run or each.run for each in older.undone]
-    unfinished = tuple(run for run in runs if run is not None and (run in state.active or run in state.queued))
-    named = [NamedWork(GivenUp.UNKNOWN, run) for run in runs if run not in unfinished]
-    if older.given_up is not None:
-        named.append(NamedWork(older.given_up))
-    return GivenUpWork(job, len(named), tuple(named[:MAX_NAMED]), unfinished[:MAX_NAMED])
+    return state.given_up.get(key) or GivenUpWork(job)

@@ -24,7 +24,7 @@ from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, queued_numbers
 from slimjobs.projections.work import unmet as entries
 from slimjobs.projections.work.catch_up import window_ms
-from slimjobs.projections.work.failed_run_folds import OWN_TIME, is_unfinished, list_of, name_digest
+from slimjobs.projections.work.failed_run_folds import OWN_TIME, is_unfinished, name_digest
 from slimjobs.projections.work.failed_runs import NO_RUN, Failed, FailedRuns, Field
 from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.refusals import is_notification_deferred
@@ -203,9 +203,9 @@ ALL_RUNS: Final = RunScope()
 
 def _lists(state: State, job: str, scope: RunScope) -> Iterator[tuple[FailedRuns, Container[bytes] | None]]:
     """The lists that have the job's runs, each with the `name`s of those, or None if all are."""
-    yield list_of(state, job), scope.names if job == DEFAULT_DEFINITION else None
+    yield state.failed_runs.get(job, FailedRuns()), scope.names if job == DEFAULT_DEFINITION else None
     if scope.with_default and job not in state.current and job != DEFAULT_DEFINITION:
-        yield list_of(state, DEFAULT_DEFINITION), (name_digest(job),)
+        yield state.failed_runs.get(DEFAULT_DEFINITION, FailedRuns()), (name_digest(job),)
 
 
 def _entries(row: FailedRuns, names: Container[bytes] | None, after: tuple[int, RunId]) -> Iterator[Failed]:

@@ -15,11 +15,11 @@ from typing import Final
 
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.faults import FaultMessageQueued, FaultsChanged
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules import ledger
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.topic import SnapshotTable, one_per_block
 from slimjobs.projections.work.outages import MAX_SHORT_MS, OUTAGES_LEVEL, Outage
-from slimjobs.projections.work.skipped_times import skip_due_again
 
 MAX_OUTAGES: Final = 5
 
@@ -80,6 +80,17 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
     repeated = skip_due_again(former, event) if state.outages else None
     if repeated is not None and state.outages[-1].since <= repeated.first:
         _count(state.outages[-1], former.job, -repeated.count, 0)
+
+
+def skip_due_again(former: Schedule, event: schedules.ScheduleAdded) -> ledger.LedgerRow | None:
+    """The skip that an edit has logged for overdue times, if the edited schedule will fire or skip them once more.
+
+    That happens when a node starts with a configuration that was edited during the outage.
+    """
+    row = next(former.rows(), None)
+    if row is None or row.outcome is not ledger.LedgerOutcome.NO_LEADER:
+        return None
+    return row if event.next_due != NEVER and row.first <= event.next_due <= row.last else None
 
 
 def note_message(state: State, event: FaultMessageQueued) -> None:

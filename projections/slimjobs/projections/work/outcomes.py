@@ -123,7 +123,7 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     outcomes has an unfinished next try.
     """
     incidents: dict[str, tuple[Interval, ...]] | None = None
-    """For each time zone, the first and last scheduled time of the latest `incidents`."""
+    """Only at event level 10: for each time zone, the first and last time of the latest `old_levels.incidents`."""
     failures_by_name: tuple[Outcome, ...] = ()
     """Only for `Default`: each name's last final failure and last failed try since the last success, oldest first."""
     dismissed_names: dict[str, int] | None = None
@@ -271,9 +271,6 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         self.pause_lost_at = self.pause_lost_at and min(self.pause_lost_at, at)
         if self.dismissed_names:
             self.dismissed_names = {name: min(when, at) for name, when in self.dismissed_names.items()}
-        by_zone = self.incidents or {}
-        for zone, incidents in by_zone.items():
-            by_zone[zone] = tuple((began, min(ended, at)) for began, ended in incidents if began <= at)
 
     def _change(self, change: Callable[[Outcome], Outcome]) -> None:
         """Replace every kept outcome with what the function makes of it."""

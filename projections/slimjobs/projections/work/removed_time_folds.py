@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work import given_up_folds
 from slimjobs.projections.work.catch_up import keeps_list
-from slimjobs.projections.work.given_up import NamedWork
+from slimjobs.projections.work.given_up import GivenUp, NamedWork
 from slimjobs.projections.work.removed_times import RemovedTimes, RunOfRemoved
 from slimjobs.projections.work.unmet import END_OF_TIME, MISSING
 

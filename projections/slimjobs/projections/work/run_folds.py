@@ -25,7 +25,6 @@ from slimjobs.eventlog.events.faults import FailedRun
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId, WorkOutcome
 from slimjobs.projections.definitions.removal_folds import is_left_behind
-from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_matcher, is_by_hand, is_written_alike
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import JOB_REMOVED_LEVEL, Schedule
@@ -33,7 +32,7 @@ from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work import catch_up, failed_run_folds, intended, last_outcomes, removed_time_folds
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
-from slimjobs.projections.work.incidents import note_incident
+from slimjobs.projections.work.given_up import GivenUp
 from slimjobs.projections.work.outcome_folds import add_outcome
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 from slimjobs.projections.work.owed import Claim, Owed, Pending
@@ -224,7 +223,6 @@ def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) ->
     if taken is None:
         return
     schedule_id, pending = taken
-    note_incident(state, state.schedules.by_id[schedule_id], pending.instant, pending.instant)
     owed = state.owed.by_id.get(schedule_id, Owed())
     if not (pending.is_settled or owed.is_counted(pending)):
         is_recovered = run.reason == runs.RECOVERED and state.level >= LIST_LEVEL
@@ -247,7 +245,6 @@ def note_failed_time(state: State, schedule_id: ScheduleId, instant: int, failed
     # success settles all earlier times too. So if an entry up to this time remains, this time was not settled.
     owed = state.owed.by_id.get(schedule_id, Owed())
     up_to_instant = [each for each in owed.unmet() if each.instant <= instant]
-    note_incident(state, state.schedules.by_id[schedule_id], instant, instant)
     if up_to_instant:
         is_outdated = up_to_instant[-1].is_outdated
         mark_unmet(state, schedule_id, Unmet(instant, Cause.FAILED, failed.run, failed.ended_at, is_outdated))

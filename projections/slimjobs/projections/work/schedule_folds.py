@@ -16,12 +16,11 @@ from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.skip_folds import notify_of_listed_times
-from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_of
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, FORMER_PLANS_LEVEL, FormerPlan, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, removed_time_folds, skipped_times
-from slimjobs.projections.work.incidents import note_incident
+from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, removed_time_folds
+from slimjobs.projections.work.given_up import GivenUp
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 from slimjobs.projections.work.owed import Claim, Owed, Pending
 from slimjobs.projections.work.unmet import END_OF_TIME, MISSING, Cause, Unlisted, Unmet
@@ -88,8 +87,6 @@ def note_skip(state: State, event: schedules.ScheduleSkipped) -> list[Unmet]:
         _count_unmet(state, event.schedule, Unlisted(event.first, event.last, event.count - 2))
     for instant in sorted({event.first, event.last}):  # `put_unmet` would not keep the times between them
         mark_unmet(state, event.schedule, Unmet(instant, Cause[event.reason.name]))
-    if event.reason is not schedules.SkipReason.OVERLAP:
-        note_incident(state, state.schedules.by_id[event.schedule], event.first, event.last)
     return []
 
 
@@ -166,7 +163,6 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
     If the edit changes the input, the unmet times are marked as outdated, because a retry would repeat the old input.
     """
     schedule = state.schedules.by_id[event.schedule]
-    skipped_times.note_edit(state, former, event)
     outage_folds.note_edit(state, former, event)
     lists_all_times = catch_up.counts_every_time(state, event.schedule)
     with catch_up.giving_up(state, schedule, GivenUp.OUT_OF_BOUNDS):
@@ -185,14 +181,11 @@ def _keep_owed_times(state: State, former: Schedule, event: schedules.ScheduleAd
     schedule = state.schedules.by_id[event.schedule]
     lists_all_times = catch_up.counts_every_time(state, event.schedule)
     has_other_zone = former.plan.time_zone != event.plan.time_zone
-    if has_other_zone:
-        note_incident(state, former, owed.oldest, owed.newest)
     needs_former_plan = has_other_zone or (lists_all_times and former.plan.expression != event.plan.expression)
     if needs_former_plan and state.level >= FORMER_PLANS_LEVEL:
         schedule.former_plans = _former_plans(former, owed)
     if input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
-        state.undone.mark_outdated(event.job, event.schedule)
     catch_up.note_change(state, event.schedule)
 
 

@@ -19,13 +19,12 @@ from slimjobs.eventlog.events.faults import ReportedFault, failure_key
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds, utc_seconds
-from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import given_up_folds, intended
 from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.dismissal_folds import last_dismissal
 from slimjobs.projections.work.failed_run_folds import is_unfinished
-from slimjobs.projections.work.given_up import GivenUpWork, NamedWork
+from slimjobs.projections.work.given_up import GivenUp, GivenUpWork, NamedWork
 from slimjobs.projections.work.missing import NOTHING
 
 _KINDS_THAT_NEED_A_SUCCESS: Final = *given_up_folds.KINDS_OF_UNFINISHED_WORK, AttentionKind.JOB_OVERDUE

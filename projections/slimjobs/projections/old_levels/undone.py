@@ -1,4 +1,4 @@
-"""Adds and removes the work that a fault has left undone (see `undone`), so that an alert can say if it was done.
+"""Below event level 11: keeps the work that each fault has left undone, so that an alert can say if it was done.
 
 Take a job that is triggered for each customer:
 
@@ -8,26 +8,71 @@ Take a job that is triggered for each customer:
     09:30  the retry succeeds               the entry is removed, so the fault's work is done
 
 The fold of a failure adds its entry. Other faults, such as late work, depend on the clock. The leader finds these, and
-logs their work in `FaultsChanged`.
+logs their work in `FaultsChanged`. Entries are added only while a webhook has `Faults`.
+
+Only a success or a single dismissal removes an entry. A cancellation or the removal of a schedule settles the owed
+times, but not this. With `CatchUpSeconds`, the owed times list every failed or skipped time, so those get no entries. A
+fault only remembers that one of them was given up.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from hashlib import blake2b
+from typing import Final
 
-from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, AffectedWork, FaultsChanged, failure_key
+import msgspec
+
+from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, AffectedWork, FailedRun, Fault, FaultsChanged, failure_key
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.deferred_failures import RunFailure
-from slimjobs.projections.notifications.undone import DETAILS_LEVEL, MAX_PER_FAULT, REQUESTED_LEVEL, Undone, UndoneList
+from slimjobs.projections.notifications.tables import SentValue
+from slimjobs.projections.old_levels.tables import DETAILS_LEVEL, REQUESTED_LEVEL, Undone, UndoneList
 from slimjobs.projections.schedules.inputs import effective_input
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Run, State, pack_queued, queued_numbers, unpack_queued
 from slimjobs.projections.work.catch_up import counts_every_time
+from slimjobs.projections.work.dismissal_folds import DismissedWork, definitions_of
 from slimjobs.projections.work.failed_run_folds import is_unfinished
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
-from slimjobs.projections.work.outcomes import STOPPED_TRY_LEVEL
+from slimjobs.projections.work.given_up import GivenUp
+from slimjobs.projections.work.outcomes import NAMES_LEVEL, STOPPED_TRY_LEVEL
 from slimjobs.projections.work.queries import failed_schedules
+
+MAX_PER_FAULT: Final = 50
+MAX_ROWS: Final = 600
+"""The limit for faults and their `Undone` entries together. A row takes 300 to 700 bytes."""
+
+
+def _faults_of(state: State, job: str) -> dict[str, UndoneList]:
+    """The work of each of the job's faults, by the fault's key."""
+    return state.undone.get(job, {})
+
+
+def of(state: State, job: str, key: str) -> UndoneList | None:
+    return _faults_of(state, job).get(key)
+
+
+def _all_faults(state: State) -> Iterator[UndoneList]:
+    return (fault for by_key in state.undone.values() for fault in by_key.values())
+
+
+def _is_full(state: State) -> bool:
+    return sum(1 + len(each.undone) for each in _all_faults(state)) >= MAX_ROWS
+
+
+def values_of_last_failure(state: State, reported: Fault) -> tuple[SentValue, ...]:
+    """The shown values of the run that a message names, if it is the fault's latest failure with undone work."""
+    fault = of(state, reported.job, reported.key)
+    if fault is None:
+        return ()
+    known = [entry for entry in fault.undone if entry.packed_failure]
+    if not known:
+        return ()
+    run, values = msgspec.msgpack.decode(known[-1].packed_failure, type=tuple[FailedRun, tuple[SentValue, ...]])
+    return values if run == reported.failed_run else ()
 
 
 class ComparableRun:
@@ -87,7 +132,7 @@ def _to_comparable(state: State, run: Run, schedule: ScheduleId | None) -> Compa
     return ComparableRun(state, event, run.enqueued_at, schedule)
 
 
-def comparable_run(state: State, run_id: RunId, schedule: ScheduleId | None) -> ComparableRun | None:
+def _comparable_run(state: State, run_id: RunId, schedule: ScheduleId | None) -> ComparableRun | None:
     """Looks up a queued, active or finished run. None if the run has left the state."""
     packed = state.queued.get(run_id)
     if packed is not None:
@@ -106,7 +151,7 @@ def _unresolved_faults(state: State, job: str, definition: int) -> list[UndoneLi
     if not state.undone:
         return []
     names = {job, state.versions[definition].name}
-    return [fault for name in names for fault in state.undone.get(name, {}).values() if fault.undone]
+    return [fault for name in names for fault in _faults_of(state, name).values() if fault.undone]
 
 
 def note_enqueued(state: State, event: RunEnqueued) -> None:
@@ -124,7 +169,7 @@ def note_enqueued(state: State, event: RunEnqueued) -> None:
 
 
 def note_requested(state: State, run: RunId) -> None:
-    """Marks the make-up that a caller has just enqueued. A state that is folded without runs does not have it."""
+    """Marks the make-up or retry that a caller has just enqueued. A state without runs does not have it."""
     packed = state.queued.get(run)
     if packed is not None and REQUESTED_LEVEL <= state.level < LIST_LEVEL:
         numbers = queued_numbers(packed)
@@ -217,7 +262,10 @@ def _leaves_work_undone(state: State, failure: RunFailure) -> bool:
 
 def note_report(state: State, event: FaultsChanged) -> None:
     """Forget the faults whose end was reported, and add the undone work that the leader has found."""
-    state.undone.keep(is_needed=state.faults.awaits_end)
+    for job in list(state.undone):
+        by_key = {key: fault for key, fault in state.undone.pop(job).items() if state.faults.awaits_end(job, key)}
+        if by_key:
+            state.undone[job] = by_key
     for affected in event.affected:
         fault = _find_or_add_fault(state, affected.job, affected.key, is_new=False)
         if fault is not None:
@@ -233,7 +281,7 @@ def _add_affected(state: State, fault: UndoneList, affected: AffectedWork) -> No
         return
     run = None
     if run_id is not None:
-        run = comparable_run(state, run_id, state.owed.schedule_of(run_id) or affected.schedule)
+        run = _comparable_run(state, run_id, state.owed.schedule_of(run_id) or affected.schedule)
     if run is not None:
         new = run.work
         _add_entry_of_run(state, fault, run)
@@ -253,8 +301,8 @@ def _find_or_add_fault(state: State, job: str, key: str, *, is_new: bool) -> Und
     If a job was failing before its list is added, the list lacks the earlier failures. That happens when a webhook for
     `Faults` is added later, for example. The list is then marked as incomplete.
     """
-    fault = state.undone.of(job, key)
-    if fault is not None or state.undone.is_full():
+    fault = of(state, job, key)
+    if fault is not None or _is_full(state):
         return fault
     may_lack_earlier_failures = not is_new and key == failure_key(job)
     is_complete = not may_lack_earlier_failures or _has_only_one_failure(state, job)
@@ -303,8 +351,72 @@ def _add_entry_of_run(state: State, fault: UndoneList, run: ComparableRun) -> No
 def _add_entry(state: State, fault: UndoneList, new: Undone, *, replaced: list[Undone]) -> None:
     """A fault always has room for its first entry, and for one that replaces others."""
     fault.last_at = state.at
-    if replaced or not fault.undone or (len(fault.undone) < MAX_PER_FAULT and not state.undone.is_full()):
+    if replaced or not fault.undone or (len(fault.undone) < MAX_PER_FAULT and not _is_full(state)):
         kept = (entry for entry in fault.undone if entry not in replaced)
         fault.undone = (*kept, new)
     else:
         fault.is_complete = False
+
+
+# Work that nobody wants ---------------------------------------------------------------------------------------------
+
+
+def note_given_up_time(state: State, schedule: Schedule, reason: GivenUp) -> None:
+    for key, work in _faults_of(state, schedule.job).items():
+        row = state.faults.by_key.get(key)
+        if work.follows_owed_times and (row is None or row.schedule in (None, schedule.schedule)):
+            work.given_up = reason
+
+
+def note_dismissed_work(state: State, job: str, dismissed: DismissedWork) -> None:
+    """Call it before the dismissal of a schedule or a run is applied."""
+
+    def is_dismissed(work: Undone) -> bool:
+        is_covered = work.run in dismissed.runs or dismissed.has_time(work.schedule, work.scheduled_at)
+        return is_covered and not is_unfinished(state, work.run)
+
+    for name in {job, *definitions_of(state, job)}:
+        _drop_dismissed(state, name, is_dismissed)
+
+
+def note_dismissed_job(state: State, job: str) -> None:
+    """Call it before the dismissal is applied. It removes only the work of a name that `Default` has run."""
+    if state.level < NAMES_LEVEL:
+        return
+    for definition in definitions_of(state, job):
+        if definition != job:
+            _drop_dismissed(state, definition, lambda work: work.job == job)
+
+
+def _drop_dismissed(state: State, job: str, is_dismissed: Callable[[Undone], bool]) -> None:
+    """Removes dismissed work from the faults of this job, so that no message advises it."""
+    for fault in _faults_of(state, job).values():
+        kept = tuple(each for each in fault.undone if not is_dismissed(each))
+        if len(kept) < len(fault.undone):
+            fault.undone = kept
+            fault.given_up = GivenUp.DISMISSED
+
+
+# Edits and clock resets ---------------------------------------------------------------------------------------------
+
+
+def follow_edit(state: State, job: str, schedule: ScheduleId, successor: ScheduleId) -> None:
+    for entry in _of_schedule(state, job, schedule):
+        entry.schedule = successor
+
+
+def mark_outdated(state: State, job: str, schedule: ScheduleId) -> None:
+    for entry in _of_schedule(state, job, schedule):
+        entry.is_outdated = True
+
+
+def _of_schedule(state: State, job: str, schedule: ScheduleId) -> Iterator[Undone]:
+    return (each for work in _faults_of(state, job).values() for each in work.undone if each.schedule == schedule)
+
+
+def reset_clock(state: State, at: int) -> None:
+    for fault in _all_faults(state):
+        fault.first_at = fault.first_at and min(fault.first_at, at)
+        fault.last_at = min(fault.last_at, at)
+        for entry in fault.undone:
+            entry.scheduled_at = entry.scheduled_at and min(entry.scheduled_at, at)

@@ -1,4 +1,4 @@
-"""Below event level 11: remembers when a job's schedules have failed or missed times. Only 0.10.0 reads this.
+"""At event level 10: remembers when a job's schedules have failed or missed times.
 
 The owed times are not enough. Say all reports fail from Monday noon to Tuesday noon. New York's report then succeeds,
 which settles its Monday, and only Paris's Tuesday is still owed. But the job keeps an *incident* for each of the two
@@ -40,3 +40,10 @@ def note_incident(state: State, schedule: Schedule, first: int, last: int) -> No
         else:
             others.append((began, ended))
     by_zone[schedule.plan.time_zone] = (*others, (first, last))[-KEPT_PER_ZONE:]
+
+
+def reset_clock(state: State, at: int) -> None:
+    for outcomes in state.work.values():
+        by_zone = outcomes.incidents or {}
+        for zone, incidents in by_zone.items():
+            by_zone[zone] = tuple((began, min(ended, at)) for began, ended in incidents if began <= at)

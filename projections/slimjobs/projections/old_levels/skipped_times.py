@@ -1,6 +1,4 @@
-"""Counts the skipped times that have no run of their own, for schedules without `CatchUpSeconds`.
-
-Only 0.10.0 reads this, so it stops at event level 11. Below that, a node must compute the same snapshots.
+"""At event level 10: counts the skipped times that have no run of their own, for schedules without `CatchUpSeconds`.
 
 The owed times cannot tell that: they have only the first and the last skipped time, and any later success settles both.
 Take a daily report:
@@ -17,7 +15,6 @@ from __future__ import annotations
 
 import struct
 from itertools import starmap
-from operator import setitem
 from typing import Final, NamedTuple
 
 from slimjobs.eventlog.events import schedules
@@ -25,8 +22,8 @@ from slimjobs.eventlog.events.schedules import ScheduleId, SkipReason
 from slimjobs.projections.schedules import ledger
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.topic import SnapshotTable
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
+from slimjobs.projections.work.outage_folds import skip_due_again
 from slimjobs.projections.work.outcomes import Interval
 from slimjobs.projections.work.unmet import MISSED, MISSING
 
@@ -34,9 +31,6 @@ SKIPPED_TIMES_LEVEL: Final = 10
 
 MAX_PERIODS: Final = 4
 """Beyond this, the two oldest periods are joined. The count stays as it is."""
-
-ROW_BYTES: Final = 100
-"""The memory that a schedule's times take after an outage, with their place in the table."""
 
 _HEADER: Final = struct.Struct(">IB")
 _PERIOD: Final = struct.Struct(">QQ")
@@ -65,13 +59,6 @@ def of(state: State, schedule: ScheduleId) -> SkippedTimes:
     return SkippedTimes(total, periods, fits_plan=bool(flags & 1), is_complete=bool(flags & 2))
 
 
-def growth(state: State, catching_up: int) -> int:
-    """The bytes to set aside, since a skip cannot be refused. `catching_up` schedules have `CatchUpSeconds`."""
-    if state.level >= LIST_LEVEL:
-        return 0
-    return ROW_BYTES * max(len(state.schedules.by_id) - catching_up - len(state.skipped_times), 0)
-
-
 def _from_owed_times(state: State, schedule: ScheduleId) -> SkippedTimes:
     """For times that were skipped below the event level, or while the job had `CatchUpSeconds`."""
     owed = state.owed.by_id.get(schedule)
@@ -93,10 +80,13 @@ def _store(state: State, schedule: ScheduleId, times: SkippedTimes) -> None:
     state.skipped_times[schedule] = header + b"".join(starmap(_PERIOD.pack, periods))
 
 
+def is_missed(event: schedules.ScheduleSkipped) -> bool:
+    return event.reason in _MISSED_REASONS and event.detail != schedules.RESTORE_DETAIL
+
+
 def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
     """Call it before the skip changes the schedule and its owed times."""
-    is_missed = event.reason in _MISSED_REASONS and event.detail != schedules.RESTORE_DETAIL
-    if not SKIPPED_TIMES_LEVEL <= state.level < LIST_LEVEL or not is_missed:
+    if not SKIPPED_TIMES_LEVEL <= state.level < LIST_LEVEL or not is_missed(event):
         return
     if event.instants:  # the job has `CatchUpSeconds`, so the owed times list these
         state.skipped_times.pop(event.schedule, None)
@@ -137,17 +127,6 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
     _store(state, event.schedule, times)
 
 
-def skip_due_again(former: Schedule, event: schedules.ScheduleAdded) -> ledger.LedgerRow | None:
-    """The skip that an edit has logged for overdue times, if the edited schedule will fire or skip them once more.
-
-    That happens when a node starts with a configuration that was edited during the outage.
-    """
-    row = next(former.rows(), None)
-    if row is None or row.outcome is not ledger.LedgerOutcome.NO_LEADER:
-        return None
-    return row if event.next_due != NEVER and row.first <= event.next_due <= row.last else None
-
-
 def forget_if_over(state: State, schedule: Schedule) -> None:
     """Forgets the times once they are no fault, and no message has yet to report the end of that fault."""
     if schedule.schedule not in state.skipped_times or schedule.missed_at != NEVER:
@@ -172,11 +151,3 @@ def reset_clock(state: State, at: int) -> None:
 
 def _up_to(times: SkippedTimes, until: int) -> tuple[Interval, ...]:
     return tuple((first, min(last, until)) for first, last in times.periods if first <= until)
-
-
-TABLE: Final = SnapshotTable(
-    56,
-    tuple[ScheduleId, bytes],
-    save=lambda state: sorted(state.skipped_times.items()),
-    restore=lambda state, row: setitem(state.skipped_times, *row),
-)

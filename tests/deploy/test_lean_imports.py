@@ -41,6 +41,7 @@ def test_node_loads_no_unused_libraries() -> None:
     [
         ("", "http.client msgspec slimjobs.eventlog slimjobs.deploy.cli.arguments.options"),
         ("run list show logs retry queue schedule history", "msgspec slimjobs.core.configuration.settings.settings"),
+        ("run status list show logs history", "secrets slimjobs.deploy.cli.installed.endpoint"),
         ("cluster events", "slimjobs.projections slimjobs.core.configuration.settings.settings"),
         ("log", "http.client sqlite3"),
         ("replay explain archive audit check backup", "sqlite3"),

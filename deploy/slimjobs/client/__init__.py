@@ -115,7 +115,7 @@ else:
         if name != "AsyncClient":
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         try:
-            from .async_client import AsyncClient
+            from .async_client import AsyncClient  # noqa: PLC0415 - a lazy import could not advise the extra
         except ModuleNotFoundError as error:
             distribution = "slimjobs" if "." in __name__ else "slimjobs-client"
             raise ImportError(f"AsyncClient needs the extra 'async': install {distribution}[async] ({error})") from None

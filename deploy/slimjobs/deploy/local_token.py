@@ -11,16 +11,16 @@ there. So that node marks its token, and a command sends a marked token only to 
 from __future__ import annotations
 
 import os
-import secrets
 import socket
 from pathlib import Path
 from typing import Final
+lazy import secrets
 
 from slimjobs.core.addresses import is_local
-from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
 from slimjobs.core.surroundings import POD_VARIABLE, in_container
-from slimjobs.eventlog.transport.socket_owners import can_find_users, server_uid
-from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER
+lazy from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
+lazy from slimjobs.eventlog.transport.socket_owners import can_find_users, server_uid
+lazy from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER
 
 FILE_NAME: Final = "local-token"
 

@@ -6,7 +6,7 @@ do not import each other. What they share is below them, from top to bottom: `re
 and `retry_policy` decides which failed requests are repeated.
 
 A command may run in a node's small pod and share its memory limit. So its module is imported only when it runs, no
-`__init__` imports anything, and a list is printed while it is read.
+`__init__` imports anything, and a list is printed while it is read. What only some of its calls need is a lazy import.
 
 Data goes to stdout and messages to stderr. To fail, a command raises `CommandError`, which `main` turns into a message
 and an exit code.

@@ -17,11 +17,11 @@ from slimjobs.client.errors import PROXY_CAUSES
 from slimjobs.client.json_reader import JsonReader, MalformedJson
 from slimjobs.client.transport import ClientResponse, JsonObject, OnHeaders
 from slimjobs.deploy.cli.connectors import CONNECT_SECONDS, InstalledConnector, LocalConnector
-from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR, read_endpoint
-from slimjobs.deploy.cli.installed.installation import InstalledService, find_installation
 from slimjobs.deploy.cli.retry_policy import CommandRetryPolicy
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
+lazy from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR, read_endpoint
+lazy from slimjobs.deploy.cli.installed.installation import InstalledService, find_installation
 
 Row = JsonObject
 

@@ -14,10 +14,10 @@ from weakref import WeakKeyDictionary
 from slimjobs import client
 from slimjobs.client.arguments import CA_FILE_VARIABLE
 from slimjobs.client.connector import certificate_error_text
-from slimjobs.deploy.cli.installed.endpoint import InstalledEndpoint
 from slimjobs.deploy.local_token import local_token_headers, node_setting, stays_local
 from slimjobs.deploy.streams import print_stderr
-from slimjobs.eventlog.transport.socket_owners import server_uid
+lazy from slimjobs.deploy.cli.installed.endpoint import InstalledEndpoint
+lazy from slimjobs.eventlog.transport.socket_owners import server_uid
 
 CONNECT_SECONDS: Final = 30
 NODE_CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"

@@ -9,11 +9,14 @@ from contextlib import suppress
 from typing import Final
 
 import click
+lazy from click.shell_completion import get_completion_class
 
 from slimjobs.core.version import VERSION
 from slimjobs.deploy.cli.lazy_command import LazyCommand
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, open_missing_streams, print_stderr, printable
+lazy from slimjobs.client import ClientError
+lazy from slimjobs.deploy.cli.client import command_error
 
 EPILOG: Final = (
     "Exit codes: 0 success; 1 the run failed, or a valid request was rejected; 2 bad usage or configuration, or an "
@@ -124,8 +127,6 @@ def completion(shell: str) -> None:
 
     Use it as: eval "$(slimjobs completion bash)"
     """
-    from click.shell_completion import get_completion_class
-
     completer = get_completion_class(shell)
     assert completer is not None, shell
     click.echo(completer(slimjobs, {}, "slimjobs", "_SLIMJOBS_COMPLETE").source())
@@ -188,10 +189,6 @@ def _invoke() -> None:
         with suppress(click.exceptions.Exit), slimjobs.make_context("slimjobs", sys.argv[1:]) as context:
             slimjobs.invoke(context)
     except Exception as error:
-        # Imported only now: a node has no use for the client, and no memory to spare.
-        from slimjobs.client import ClientError
-        from slimjobs.deploy.cli.client import command_error
-
         if isinstance(error, ClientError):
             raise command_error(error) from error
         raise

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 import structlog
@@ -57,11 +57,10 @@ from slimjobs.http.context import ApiSettings, api_settings
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.middleware.caller_problems import CallerProblems
 from slimjobs.http.server import ServerCertificate, listen, port_of, serve
-
-if TYPE_CHECKING:
-    from slimjobs.core.node.access.tokens import AccessTokens
-    from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
-    from slimjobs.deploy.server.scaling import StatefulSetPeers
+lazy from slimjobs.core.node.access.tokens import AccessTokens
+lazy from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
+lazy from slimjobs.core.orchestrators.process.copied_objects import abandon_objects
+lazy from slimjobs.deploy.server.scaling import StatefulSetPeers
 
 # The longest that the disk thread waits for the GIL while the event loop is busy. Python's default of 5 ms is many
 # times the duration of an fsync.
@@ -182,8 +181,6 @@ async def run_node(
 def _abandon_own_objects(settings: Settings) -> None:
     runner = settings.directory / RUNNER_FOLDER
     if settings.runner is None and paths.is_dir(runner):
-        from slimjobs.core.orchestrators.process.copied_objects import abandon_objects  # not needed on Kubernetes
-
         abandon_objects(runner)
 
 
@@ -256,8 +253,6 @@ def _access_tokens(settings: Settings) -> AccessTokens | None:
     """The named tokens, if the settings have any. Raises `CommandError` with the problems of their file."""
     if settings.access_token_file is None:
         return None
-    from slimjobs.core.node.access.tokens import AccessTokens  # most nodes do not need it
-
     tokens = AccessTokens(settings.access_token_file)
     if tokens.problems:
         raise CommandError(ExitCode.USAGE, *tokens.problems)
@@ -277,9 +272,6 @@ def _local_token(settings: Settings, *, in_pod: bool) -> str:
 def _stateful_set_peers(pod: OwnPod | None, settings: Settings, api: Api | None) -> StatefulSetPeers | None:
     if pod is None or api is None:
         return None
-    # Imported only here, since a node that runs processes does not need it.
-    from slimjobs.deploy.server.scaling import StatefulSetPeers
-
     return StatefulSetPeers(pod, settings, api)
 
 

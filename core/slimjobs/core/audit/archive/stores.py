@@ -15,6 +15,7 @@ from typing import Final, Protocol
 from slimjobs.core.audit.archive.errors import ArchiveMismatch, ArchiveUnavailable
 from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import PRIVATE_DIRECTORY_MODE, sync_directory
+lazy from slimjobs.core.audit.archive.s3 import S3Store
 
 MAX_FILE_BYTES: Final = 256 * 1024 * 1024
 """Neither a file nor its decompressed content is read beyond this. A real one is far smaller."""
@@ -44,10 +45,9 @@ def open_store(location: str) -> ArchiveStore:
     """A directory, or `s3://BUCKET/PREFIX`. Raises `ArchiveMismatch`."""
     if location.startswith("s3://"):
         try:
-            from slimjobs.core.audit.archive.s3 import S3Store
+            return S3Store(location, MAX_FILE_BYTES)
         except ModuleNotFoundError as error:
             raise ArchiveMismatch(f"S3 needs the package {error.name}: pip install 'slimjobs[s3]'") from None
-        return S3Store(location, MAX_FILE_BYTES)
     if not location.strip() or re.match(r"\w+://", location):
         raise ArchiveMismatch(f"an archive is a directory or s3://BUCKET/PREFIX, not '{location}'")
     return DirectoryStore(Path(location))

@@ -14,7 +14,6 @@ from slimjobs.client import RunFilters
 from slimjobs.client.arguments import run_query
 from slimjobs.client.gaps import start_of_day
 from slimjobs.client.schedule_arguments import check_alias
-from slimjobs.core.failure_words import run_reason_for
 from slimjobs.deploy.cli.arguments.options import (
     RUN_ID,
     DayParameter,
@@ -25,6 +24,7 @@ from slimjobs.deploy.cli.arguments.options import (
     refuse_job_name,
 )
 from slimjobs.deploy.cli.client import print_warning
+lazy from slimjobs.core.failure_words import run_reason_for
 
 NO_END: Final = sys.maxsize
 STATUSES: Final = ("Queued", "Pending", "Running", "ImagePullBackOff", "Succeeded", "Failed", "Deleted")

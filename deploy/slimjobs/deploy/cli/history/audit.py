@@ -45,6 +45,7 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
 from slimjobs.eventlog.utc import utc_offset_millis
+lazy from slimjobs.deploy.cli.sources.archive import open_archive
 
 _FILE = FileName(path_type=Path)
 
@@ -208,8 +209,6 @@ def prove(archive: str, run: str, output: Path | None, index: str | None, public
 
 
 def _prove(location: ArchiveLocation, run: str, output: Path | None) -> None:
-    from slimjobs.deploy.cli.sources.archive import open_archive  # loads the history, which the others do not need
-
     name, run_id = split_name_and_id(run) if "/" in run else (None, run)
     expected_job = None if name is None else parse_job_name(name)
     if parse_run_id(run_id) is None:

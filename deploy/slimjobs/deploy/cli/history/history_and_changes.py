@@ -21,22 +21,22 @@ from slimjobs.deploy.cli.arguments.filters import (
 )
 from slimjobs.deploy.cli.arguments.options import LogLocation, combine_options, history_options
 from slimjobs.deploy.cli.client import Row, print_warning
-from slimjobs.deploy.cli.printing.csv_stream import print_csv
-from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.printing.run_text import actor_text, input_text, reason_text, run_notes, start_ms, status_text
 from slimjobs.deploy.cli.printing.summary import are_streams_merged, print_summary, quiet_option
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, print_table, truncate
-from slimjobs.deploy.cli.reports.after_failure import print_failures
-from slimjobs.deploy.cli.reports.changes import change_lines, is_drop_by_age
 from slimjobs.deploy.cli.reports.coverage import ListRequest, coverage_of
 from slimjobs.deploy.cli.reports.failures import duration_between, failure_blocks, with_causes
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
-from slimjobs.deploy.cli.reports.unknown_schedule import unknown_schedule_note
 from slimjobs.deploy.cli.sources.candidates import ANY_SCHEDULE, GROUP
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, progress
+lazy from slimjobs.deploy.cli.printing.csv_stream import print_csv
+lazy from slimjobs.deploy.cli.printing.json_stream import print_array
+lazy from slimjobs.deploy.cli.reports.after_failure import print_failures
+lazy from slimjobs.deploy.cli.reports.changes import change_lines, is_drop_by_age
+lazy from slimjobs.deploy.cli.reports.unknown_schedule import unknown_schedule_note
 
 DEFAULT_ROWS: Final = 50
 """The limit for text output without --since and --day."""

@@ -7,7 +7,6 @@ from datetime import date
 import click
 
 from slimjobs.client.transport import quote_segment, with_query
-from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.arguments.filters import day_option
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import (
@@ -17,12 +16,13 @@ from slimjobs.deploy.cli.client import (
     read_json,
     warn_if_restricted,
 )
-from slimjobs.deploy.cli.printing.json_stream import print_array
-from slimjobs.deploy.cli.reports.failures import with_causes
 from slimjobs.deploy.cli.reports.lists import print_runs, print_status
-from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.cli.sources.service_status import job_names
 from slimjobs.deploy.streams import print_stderr
+lazy from slimjobs.core.configuration.nearest import nearest
+lazy from slimjobs.deploy.cli.printing.json_stream import print_array
+lazy from slimjobs.deploy.cli.reports.failures import with_causes
+lazy from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 
 
 @click.command("list")

@@ -9,13 +9,13 @@ import click
 
 from slimjobs.client import Client
 from slimjobs.client.transport import with_query
-from slimjobs.deploy.cli.arguments.confirmation import counted
 from slimjobs.deploy.cli.arguments.filters import TIMES, RunOptions, period_options, run_filter, run_options
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import Row, connect, print_warning, warn_if_restricted
-from slimjobs.deploy.cli.printing.json_stream import print_array
-from slimjobs.deploy.cli.printing.run_text import input_text
 from slimjobs.deploy.cli.printing.tables import local_time, print_table, truncate
+lazy from slimjobs.deploy.cli.arguments.confirmation import counted
+lazy from slimjobs.deploy.cli.printing.json_stream import print_array
+lazy from slimjobs.deploy.cli.printing.run_text import input_text
 
 
 @click.command(epilog=TIMES)

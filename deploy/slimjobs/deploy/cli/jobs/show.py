@@ -11,8 +11,6 @@ from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, 
 from slimjobs.deploy.cli.client import Row, print_warning
 from slimjobs.deploy.cli.printing.run_text import status_text
 from slimjobs.deploy.cli.printing.tables import print_line
-from slimjobs.deploy.cli.reports.after_failure import doubts_about, followed_lines, what_followed
-from slimjobs.deploy.cli.reports.failures import last_lines
 from slimjobs.deploy.cli.reports.overrides import override_lines
 from slimjobs.deploy.cli.reports.run_detail import print_run
 from slimjobs.deploy.cli.retry_policy import optional_reads
@@ -21,6 +19,8 @@ from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.latest_run import run_or_latest
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.exits import CommandError
+lazy from slimjobs.deploy.cli.reports.after_failure import doubts_about, followed_lines, what_followed
+lazy from slimjobs.deploy.cli.reports.failures import last_lines
 
 
 @click.command("show")

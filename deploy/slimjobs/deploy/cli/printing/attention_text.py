@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.client import AttentionItem
 from slimjobs.core.attention import AttentionKind
-from slimjobs.eventlog.plural import plural
+lazy from slimjobs.eventlog.plural import plural
 
 MAX_UNFOLDED: Final = 3
 

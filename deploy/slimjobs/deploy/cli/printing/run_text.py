@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
+lazy import shlex
 
 from slimjobs.client import GroupProgress, JobRun
-from slimjobs.core.failure_words import cause_text, failure_text
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing.tables import duration_text, local_time, with_local_times
 from slimjobs.deploy.streams import print_stderr, printable
+lazy from slimjobs.core.failure_words import cause_text, failure_text
 
 
 def status_text(run: Row) -> str:

@@ -13,10 +13,10 @@ from typing import Final, NamedTuple
 from slimjobs.deploy.cli.arguments.filters import NO_END, HistoryFilter
 from slimjobs.deploy.cli.client import Row, hidden_jobs_error, is_admin, restriction_of
 from slimjobs.deploy.cli.printing.tables import local_time
-from slimjobs.deploy.cli.reports.lost_runs import judge_lost_periods
-from slimjobs.deploy.cli.reports.restarts import restarts_for
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
-from slimjobs.eventlog.utc import utc_millis
+lazy from slimjobs.deploy.cli.reports.lost_runs import judge_lost_periods
+lazy from slimjobs.deploy.cli.reports.restarts import restarts_for
+lazy from slimjobs.eventlog.utc import utc_millis
 
 _UNFINISHED: Final = ("Queued", "Pending", "Running", "ImagePullBackOff")
 

@@ -11,10 +11,12 @@ from itertools import batched
 from typing import Final
 
 from slimjobs.client import ClientError, JobRun
-from slimjobs.core.failure_words import ERROR_TAIL_LINES, cause_text, depends_on_attempt, error_detail
-from slimjobs.core.terminal_text import visible_line
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.printing.run_text import (
+from slimjobs.deploy.cli.printing.tables import duration_text, local_time, truncate
+from slimjobs.deploy.cli.sources.history_source import HistorySource, OutputNotFound
+lazy from slimjobs.core.failure_words import ERROR_TAIL_LINES, cause_text, depends_on_attempt, error_detail
+lazy from slimjobs.core.terminal_text import visible_line
+lazy from slimjobs.deploy.cli.printing.run_text import (
     actor_text,
     failure_words,
     input_text,
@@ -22,8 +24,6 @@ from slimjobs.deploy.cli.printing.run_text import (
     start_ms,
     status_text,
 )
-from slimjobs.deploy.cli.printing.tables import duration_text, local_time, truncate
-from slimjobs.deploy.cli.sources.history_source import HistorySource, OutputNotFound
 
 BATCH_RUNS: Final = 100
 LAST_LINES: Final = 10

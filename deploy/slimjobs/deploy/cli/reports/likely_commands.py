@@ -20,19 +20,19 @@ import click
 from click.core import ParameterSource
 
 from slimjobs.client import ClientError, NotFound
-from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.deploy.cli.arguments.command_line import can_repeat_command, shell_command, typed_command_with
 from slimjobs.deploy.cli.arguments.options import RUN_ID, ArchiveLocation, IdMissing
 from slimjobs.deploy.cli.client import Row, command_error
 from slimjobs.deploy.cli.printing.run_text import status_text
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.sources.candidates import Wanted, limit_waiting
-from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource
-from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
-from slimjobs.deploy.cli.sources.service_status import job_names
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
+lazy from slimjobs.core.configuration.nearest import did_you_mean
+lazy from slimjobs.deploy.cli.arguments.command_line import can_repeat_command, shell_command, typed_command_with
+lazy from slimjobs.deploy.cli.sources.history_location import open_source
+lazy from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
+lazy from slimjobs.deploy.cli.sources.service_status import job_names
 lazy from slimjobs.eventlog.events.names import is_job_name
 
 MAX_SHOWN: Final = 3

@@ -8,10 +8,10 @@ from typing import Final
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing import run_text
-from slimjobs.deploy.cli.printing.json_stream import print_chunks
 from slimjobs.deploy.cli.printing.tables import local_time, print_table
 from slimjobs.deploy.cli.sources.service_status import read_jobs
 from slimjobs.deploy.streams import print_stderr, printable
+lazy from slimjobs.deploy.cli.printing.json_stream import print_chunks
 
 RUN_COLUMNS: Final = {
     "ID": 16,

@@ -8,23 +8,23 @@ The service accepts a key again only with the same request. So all times are pri
 from __future__ import annotations
 
 import os
-import shlex
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+lazy import shlex
 
 import click
 from click.core import ParameterSource
 
 from slimjobs.client import Client, ClientError, RequestRefused, UnexpectedServer
 from slimjobs.client.blocking.base import MAX_KEYED_RETRY_SECONDS, SHORT_LIVED_KEY_PREFIX
-from slimjobs.deploy.cli.arguments.command_line import can_repeat_command, shell_command
 from slimjobs.deploy.cli.arguments.options import TimeParameter
 from slimjobs.deploy.cli.client import command_error
-from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.retry_policy import retry_policy_of
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.eventlog.utc import utc_offset_millis
+lazy from slimjobs.deploy.cli.arguments.command_line import can_repeat_command, shell_command
+lazy from slimjobs.deploy.cli.printing.tables import local_time
+lazy from slimjobs.eventlog.utc import utc_offset_millis
 
 
 @contextmanager

@@ -9,11 +9,11 @@ import click
 
 from slimjobs.client import Client, ClientError, JobRun, RunRef
 from slimjobs.client.blocking.watch import RunWatch
-from slimjobs.deploy.cli.printing.job_output import write_output
-from slimjobs.deploy.cli.printing.run_text import outcome_text, report_status, report_warnings, result_lines
-from slimjobs.deploy.cli.reports.group_progress import ProgressBar, report_failed_items
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import clear_progress, discard_output, print_stderr
+lazy from slimjobs.deploy.cli.printing.job_output import write_output
+lazy from slimjobs.deploy.cli.printing.run_text import outcome_text, report_status, report_warnings, result_lines
+lazy from slimjobs.deploy.cli.reports.group_progress import ProgressBar, report_failed_items
 
 
 def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_json: bool) -> None:

@@ -17,8 +17,8 @@ from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import Row, read_json
 from slimjobs.deploy.cli.sources.history_source import PAGE_ROWS, HistorySource
-from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.exits import CommandError
+lazy from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 
 MAX_SEARCHED_RUNS: Final = PAGE_ROWS
 """A search ends after so many runs. The error names the command that lists all."""

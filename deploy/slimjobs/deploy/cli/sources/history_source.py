@@ -6,11 +6,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from typing import Final, Literal
 
-from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import Row, print_warning
-from slimjobs.deploy.cli.printing.tables import local_time
-from slimjobs.deploy.cli.sources.restart import Restart
 from slimjobs.deploy.exits import CommandError, ExitCode
+lazy from slimjobs.deploy.cli.arguments.filters import HistoryFilter
+lazy from slimjobs.deploy.cli.printing.tables import local_time
+lazy from slimjobs.deploy.cli.sources.restart import Restart
 
 PAGE_ROWS: Final = 500
 

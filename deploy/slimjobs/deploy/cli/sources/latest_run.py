@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from slimjobs.client import AccessDenied
-from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.arguments.options import RUN_ID, run_argument
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
-from slimjobs.deploy.cli.sources.service_status import job_names
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
+lazy from slimjobs.core.configuration.nearest import did_you_mean
+lazy from slimjobs.deploy.cli.sources.service_status import job_names
 
 
 def run_or_latest(source: HistorySource, text: str, *, for_output: bool = False) -> str:

@@ -8,7 +8,7 @@ from typing import Final
 from slimjobs.client import Client
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.deploy.cli.client import Row, read_json
-from slimjobs.deploy.cli.printing import run_text
+lazy from slimjobs.deploy.cli.printing import run_text
 
 SCHEDULES_IN_STATUS: Final = 100
 """`GET /jobs/status` has at most so many schedules of each definition."""

@@ -31,6 +31,7 @@ from slimjobs.core.orchestrators.process.outputs.tracks import CHUNK_BYTES, Exte
 from slimjobs.core.ports.output import DISK
 from slimjobs.eventlog import paths
 from slimjobs.eventlog.storage.files import OUT_OF_SPACE, PRIVATE_FILE_MODE, Volume, sync_directory
+lazy from slimjobs.core.orchestrators.process.outputs.salvage import is_damaged, salvage, suggests_damage
 
 _log = structlog.get_logger("slimjobs.runner")
 
@@ -204,17 +205,13 @@ class OutputStore:
                 with self._connect() as db:
                     yield db
             except (sqlite3.Error, UnicodeDecodeError) as error:  # SQLite's message may quote damaged text
-                from slimjobs.core.orchestrators.process.outputs import salvage  # few runners ever need it
-
                 self.close()
-                if salvage.suggests_damage(error):
+                if suggests_damage(error):
                     self._repair_if_damaged(str(error))
                 raise OSError(f"{self._path.name}: {error}") from error
 
     def _repair_if_damaged(self, error: str) -> NoReturn:
         """Raise OSError for the current call. If a check of the whole file confirms damage, repair the file first."""
-        from slimjobs.core.orchestrators.process.outputs.salvage import is_damaged
-
         self.close()
         if is_damaged(self._path):
             self._repair(error)
@@ -240,8 +237,6 @@ class OutputStore:
 
         If the disk is full, no copy is made, because the store must then give up its space anyway.
         """
-        from slimjobs.core.orchestrators.process.outputs.salvage import salvage
-
         try:
             self._copy_path.unlink(missing_ok=True)
             self._copy_path.touch(PRIVATE_FILE_MODE)

@@ -14,15 +14,15 @@ from slimjobs.client import Client, ClientError, DryRunResult, RequestRefused, R
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments import options as cli_options
 from slimjobs.deploy.cli.client import Row, connect, print_warning, print_warnings, trigger_error
-from slimjobs.deploy.cli.jobs.run.items_file import Item, read_items
-from slimjobs.deploy.cli.printing.run_text import (
-    command_text,
-)
-from slimjobs.deploy.cli.printing.tables import local_time, print_line, truncate
 from slimjobs.deploy.cli.reports.unknown_outcome import advising_repetition
 from slimjobs.deploy.cli.reports.waiting import report_new_run
 from slimjobs.deploy.streams import print_stderr, printable
-from slimjobs.eventlog.utc import utc_offset_millis
+lazy from slimjobs.deploy.cli.jobs.run.items_file import Item, read_items
+lazy from slimjobs.deploy.cli.printing.run_text import (
+    command_text,
+)
+lazy from slimjobs.deploy.cli.printing.tables import local_time, print_line, truncate
+lazy from slimjobs.eventlog.utc import utc_offset_millis
 
 LEADING_OPTIONS: Final = ("--param", "--items", "--priority", "--concurrency-key", "--at", "--in", "--dry-run")
 """Options that count only before NAME. After it they may be meant for slimjobs or for the job, and are refused."""

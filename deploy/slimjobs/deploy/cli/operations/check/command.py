@@ -7,7 +7,7 @@ import os
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 import msgspec
@@ -26,9 +26,8 @@ from slimjobs.deploy.cli.arguments.options import FileName, json_option
 from slimjobs.deploy.cli.operations.check.warnings import warnings_about
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
-
-if TYPE_CHECKING:
-    from slimjobs.deploy.cli.reports.webhook_tests import WebhookTest
+lazy from slimjobs.deploy.cli.arguments.manifest_check import VARIABLE, ManifestCheck
+lazy from slimjobs.deploy.cli.reports.webhook_tests import WebhookTest, send_tests
 
 _NEITHER: Final = "neither a jobs configuration nor a Kubernetes manifest"
 _COMPOSE: Final = f"this is a Compose file, which is {_NEITHER}; check the file that it gives to the service"
@@ -118,8 +117,6 @@ def check_configuration(
 
 def _send_tests(found: _Findings) -> Iterator[tuple[str, WebhookTest]]:
     """Test the webhooks of each configuration. Each outcome comes with the prefix of its configuration."""
-    from slimjobs.deploy.cli.reports.webhook_tests import send_tests  # it loads trio
-
     settings = read_settings(os.environ, {}, detect_environment(os.environ)).settings
     for prefix, configuration in found.configurations:
         for test in send_tests(configuration.webhooks, None if settings is None else settings.public_url):
@@ -192,8 +189,6 @@ def _check_manifests(
     manifests: Sequence[tuple[str, str]], found: _Findings, orchestrator: OrchestratorKind | None
 ) -> None:
     """Add the findings in manifests, and the warnings about all configurations together with the CronJobs."""
-    from slimjobs.deploy.cli.arguments.manifest_check import VARIABLE, ManifestCheck
-
     check = ManifestCheck()
     for text, name in manifests:
         check.add(text, name)

@@ -19,6 +19,7 @@ from slimjobs.deploy.cli.operations.install.plan import Plan
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness, tree_weakness
 from slimjobs.deploy.cli.operations.install.units import search_path
 from slimjobs.eventlog import paths
+lazy from slimjobs.http.server import CertificateUnusable, ServerCertificate
 
 
 def problems_of(plan: Plan) -> Iterator[str]:
@@ -45,8 +46,6 @@ def content_problems(plan: Plan) -> Iterator[str]:
         yield from AccessTokens(tokens).problems
     pair = [home / each for each in (settings.http_tls_certificate, settings.http_tls_key) if each]
     if pair and all(paths.is_file(each) for each in pair):
-        from slimjobs.http.server import CertificateUnusable, ServerCertificate  # it takes long to import
-
         try:
             ServerCertificate(*pair)
         except CertificateUnusable as error:

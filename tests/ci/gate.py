@@ -22,6 +22,7 @@ GATE = (
     "compatibility/test_released_history.py",
     "compatibility/test_released_installations.py",
     "compatibility/test_released_interface.py",
+    "compatibility/test_released_repairs.py",
     "compatibility/test_released_settings.py",
     "compatibility/test_released_signed_archives.py",
     "compatibility/test_released_output.py",

@@ -297,6 +297,20 @@ def single_dismissals(sh, service):
     sh.both("dismiss part/{run}", "dismiss part/lyon --reason OPS-143", "status", run=run)
 
 
+def missing_work(sh, service):
+    service.job("part", exit_codes=[1])
+    sh("run --wait --param CITY=rome part")
+    service.advance(DAY)
+    sh.both("missing", "missing part", "missing part --param CITY=rome", "missing part --schedule lyon")
+    day = next(run["ScheduledDate"] for run in json.loads(sh("history part --json")) if "ScheduledDate" in run)
+    sh.both("history part --day {day}", "list part --day {day}", "retry part --day {day} --dry-run", day=day)
+    sh.both("dismiss --notices part", "retry --missing part --dry-run")
+    service.job("part")
+    sh.both("retry --missing part --yes")
+    service.advance(600)
+    sh.both("missing part", "changes --schedule part/lyon")
+
+
 # A change that draws another id shifts all later ids, so its section belongs at the end.
 SECTIONS = (
     runs,
@@ -320,6 +334,7 @@ SECTIONS = (
     starts_and_ends,
     make_up_of_a_job,
     single_dismissals,
+    missing_work,
 )
 
 

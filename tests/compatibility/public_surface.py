@@ -111,28 +111,37 @@ def metrics(node):
 MISSING_WORK = "RunFailed", "ScheduleSkipped"
 
 
-def assert_responses(node, expectations):
-    """Wait until the routes show what `expected.json` lists: runs that were interrupted must end first."""
+def until_no_differences(node, compare, description):
+    """Wait until `compare` returns an empty list. A failure shows its last result."""
     found = []
 
-    def all_hold():
-        found.clear()
-        for each in expectations:
-            if each["get"] == "/attention" and is_about_missing_work(each):
-                found.extend(unlisted_faults(node, each))
-            else:
-                found.extend(differences(each["holds"], observed(node.request("GET", each["get"]), each), each["get"]))
+    def is_empty():
+        found[:] = compare()
         return not found
 
     try:
-        node.until(all_hold, "the responses are those of the release")
+        node.until(is_empty, description)
     except AssertionError as error:
         error.add_note("\n".join(found))
         raise
 
 
-def is_about_missing_work(expectation):
-    has_faults = any(each.get("Severity") == "Fault" for each in expectation["holds"])
+def assert_responses(node, expectations):
+    """Wait until the routes show what `expected.json` lists: runs that were interrupted must end first."""
+
+    def mismatches():
+        for each in expectations:
+            if each["get"] == "/attention" and predates_missing_list(each):
+                yield from unlisted_faults(node, each)
+            else:
+                yield from differences(each["holds"], observed(node.request("GET", each["get"]), each), each["get"])
+
+    until_no_differences(node, mismatches, "the responses are those of the release")
+
+
+def predates_missing_list(expectation):
+    """Whether this expects faults for missing work in the form of a release before 0.11.0."""
+    has_faults = any(each.get("Severity") == "Fault" and "Missing" not in each for each in expectation["holds"])
     return has_faults and expectation.get("only", {}).get("Kind") in MISSING_WORK
 
 
@@ -165,7 +174,7 @@ def assert_history(cluster, node, expected):
 
 
 def without_later_events(body):
-    """This version adds an event to a release's last failure when that leaves the list of missing work."""
+    """A release before 0.11.0 expects no event for a failure that leaves the list of missing work."""
     if not isinstance(body, dict):
         return body
     lists = (name for name in ("Events", "LogEvents") if isinstance(body.get(name), list))
@@ -177,7 +186,8 @@ def observed(response, expectation):
     if "only" in expectation and response.status == 200:
         return [entry for entry in response.body if not differences(expectation["only"], entry)]
     if not expectation.get("digest"):
-        return without_later_events(response.body)
+        knows_the_event = "FailureUnlisted" in str(expectation["holds"])
+        return response.body if knows_the_event else without_later_events(response.body)
     headers = {name: response.headers[name] for name in expectation["holds"]}
     return headers | {"Bytes": len(response.content), "Sha256": hashlib.sha256(response.content).hexdigest()}
 

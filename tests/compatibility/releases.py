@@ -69,10 +69,13 @@ class Release:
         settings = dict(line.split("=", 1) for line in variables.read_text().splitlines()) if variables.exists() else {}
         return settings | {"SlimFaas__AccessTokenFile": tokens} if tokens.exists() else settings
 
+    def token(self, name):
+        file = self.token_settings["SlimFaas__AccessTokenFile"]
+        return re.search(rf"(?m)^{name}:(\S+)", file.read_text())[1]
+
     def authorization(self, name):
         """The header with the token of this name."""
-        file = self.token_settings["SlimFaas__AccessTokenFile"]
-        return {"Authorization": "Bearer " + re.search(rf"(?m)^{name}:(\S+)", file.read_text())[1]}
+        return {"Authorization": f"Bearer {self.token(name)}"}
 
     def unpack(self, name, directory):
         with tarfile.open(self.folder / name) as archive:

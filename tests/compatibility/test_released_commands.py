@@ -73,6 +73,7 @@ JOBS = {
         "sum": {"Command": ["sh", "-c", 'printf 42 > "$SLIMFAAS_RESULT_FILE"'], "KeepResult": True},
         "whole": {"GroupOf": ["part"]},
         "dismissed": {"Command": ["false"], "BackoffLimit": 0},
+        "owing": {"Command": ["false"], "BackoffLimit": 0, "Parameters": MONDAY},
         "restricted": {"Command": ["true"], "NumberParallelJob": 4},
         "blocked": {"Command": ["true"], "DependsOn": ["absent"], "Parameters": MONDAY},
         "listed": {"Command": ["true"], "DependsOn": ["absent"]},  # only for `list`, which compares all its runs
@@ -185,7 +186,7 @@ def selections(node, run_id):
     """Lists of filters: the first two select the run alone, and the third nothing."""
     run = node.get(f"/runs/{run_id}")
     start, text = run["InQueueTimestamp"], run["Args"][0]
-    of_others = ["--schedule", "a" * 16, "--group", "a" * 16, "--concurrency-key", "other"]
+    of_others = ["--schedule", "a" * 16, "--group", "a" * 16, "--concurrency-key", "other", "--day", "2024-02-29"]
     return (
         [run["Job"], "--status", run["Status"], "--from", start, "--to", start + 1, "--search", text],
         [run["Job"], "--caller", "Internal", "--since", start, "--until", start + 1, "-q", text],
@@ -262,9 +263,28 @@ def dismiss(command, node):
     run_id = node.trigger("dismissed")
     node.until_status("dismissed", run_id, "Failed")
     assert "dismissed" in jobs_needing_attention(node)
+    command.json("dismissed", "--notices", "--url", node.url)
+    assert "dismissed" in jobs_needing_attention(node)
     command.json("dismissed", "--reason", "OPS-142", "--url", node.url)
     assert "dismissed" not in jobs_needing_attention(node)
     assert node.get(f"/runs/{run_id}")["Dismissal"]["Reason"] == "OPS-142"
+
+
+@exercise("missing")
+def missing(command, node):
+    run_id = node.trigger("owing", "listed")
+    start = node.until_status("owing", run_id, "Failed")["InQueueTimestamp"]
+
+    def listed(*filters):
+        return [item["Id"] for item in command.json("owing", *filters, "--url", node.url)]
+
+    assert listed("--status", "Failed", "--from", start, "--to", FAR, "--search", "listed") == [run_id]
+    assert listed("--caller", "Internal", "--since", start, "--until", FAR, "-q", "listed") == [run_id]
+    assert run_id in listed("--param", "DAY=monday")
+    assert node.request("PUT", "/job-schedules/owing/leap", {"Schedule": "0 0 29 2 *"}).status == 201
+    others = {"--reason": "Evicted", "--schedule": "leap", "--group": "a" * 16, "--concurrency-key": "other"}
+    for flag, value in (others | {"--day": "2024-02-29", "--active-at": "2024-02-29"}).items():
+        assert listed(flag, value) == []
 
 
 @exercise("bench")
@@ -381,6 +401,7 @@ def list_runs(command, node):
     run_id = node.trigger("listed")
     assert run_id in [row["Id"] for row in command.json("listed", "--status", "Queued", "--url", node.url)]
     assert command.json("listed", "--status", "Failed", "--url", node.url) == []
+    assert command.json("listed", "--day", "2024-02-29", "--url", node.url) == []
     assert "listed" in command.run("--url", node.url)
 
 
@@ -426,7 +447,9 @@ def import_crontab(command):
         assert "Command: [/bin/sh, -c, 'echo hello']" in configuration
         assert "Schedule: '0 3 * * *'" in configuration
         assert run_json("check", "-", stdin=configuration)["Valid"]
-    assert "[/bin/bash, -o, pipefail, " in command.run("--adapt", "-", stdin="0 3 * * * pg_dump shop | gzip > dump\n")
+    pipe = "0 3 * * * pg_dump shop | gzip > dump\n"
+    assert "[/bin/bash, -o, pipefail, " in command.run("--adapt", "-", stdin=pipe)
+    assert "[/bin/sh, -c, " in command.run("--no-adapt", "-", stdin=pipe)
 
 
 @exercise("diff")
@@ -479,6 +502,11 @@ def retry(command, node):
     assert differences({"Status": "Succeeded", "RetryOf": run_id}, ended) == []
     assert command.run(run_id, "--key", "retried", "--logs", "--url", node.url) == "again\n"
     assert len(node.get(f"/runs/{run_id}")["Retries"]) == 1
+    run_id = node.trigger("owing", "repeated")
+    node.until_status("owing", run_id, "Failed")
+    missing = ["--missing", "owing", "--search", "repeated", "--include-unknown", "--yes", "--url", node.url]
+    assert command.json(*missing)["Started"] == 1
+    assert len(node.get(f"/runs/{run_id}")["Retries"]) == 1
 
 
 @exercise("queue pause", "queue limit")
@@ -518,6 +546,7 @@ def changes(command, node, signed, indexed):
     schedule = add_schedule(node).partition("/")[2]
     latest = ["lines", "--kind", "schedule", "--caller", "Internal", "--limit", 1, "--url", node.url]
     assert [row["Name"] for row in command.json(*latest, "--since", "1h", "--until", FAR)] == [schedule]
+    assert [row["Name"] for row in command.json("--schedule", f"lines/{schedule}", "--url", node.url)] == [schedule]
     assert any(schedule in row for row in csv.reader(command.run(*latest, "--csv").splitlines()))
     period = ["--from", 1770033680000, "--to", 1770033690000]
     archived = command.json(*period, "--archive", signed / "archive")
@@ -688,7 +717,7 @@ def schedule_run(command, node, tmp_path):
     period = [add_schedule(node), "--from", "2020-02-01", "--to", "2020-03-31", "--url", node.url]
     before = len(node.get("/runs?job=lines"))
     for flag, added in [("--dry-run", 0), ("--yes", 1), ("-y", 1)]:
-        command.run(*period, flag)
+        command.run(*period, flag, "--include-unknown")
         assert len(node.get("/runs?job=lines")) == before + added
 
     with open_archive(WITH_FAILED_TIMES, WITH_FAILED_TIMES.unpack(tmp_path)) as cluster:

@@ -45,6 +45,7 @@ CHECKED = {
     "full_backups": {"configuration", "at", "recover", "new_run_of", "keys", "answers_of", "continued"},
     "histories": {"only_in_store", "answers", "commands"},  # in test_released_history
     "installations": {"at", "answers", "mails", "new_run_of"},  # in test_released_installations
+    "repairs": None,  # its keys are titles; test_released_repairs checks those of each step
     "signed": {"log", "run", "verify", "verify_proof", "commands"},  # in test_released_signed_archives
 }
 OPTIONAL_IN_STEPS = {"body", "hides", "headers", "only", "source"}
@@ -164,7 +165,7 @@ def test_every_kind_of_expectation_is_checked(release):
     for section, files in release.expected.items():
         for name, expected in files.items():
             keys = set().union(*expected) - OPTIONAL_IN_STEPS if isinstance(expected, list) else set(expected)
-            assert keys == CHECKED[section], (section, name)
+            assert CHECKED[section] in (keys, None), (section, name)
             for key in CHECKED_IN_ITEMS.keys() & keys:
                 assert set().union(*expected[key]) <= CHECKED_IN_ITEMS[key], (section, name, key)
 

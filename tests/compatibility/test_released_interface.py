@@ -48,6 +48,7 @@ JOBS = {
         "hooked": {"Command": ["false"], "BackoffLimit": 0, "Hook": {"When": {"/status": "firing"}}},
         "part": {"Command": ["true"], "DependsOn": ["absent"], "Parameters": {"DAY": {}}},
         "whole": {"GroupOf": ["part"], "Parameters": {"DAY": {}}},
+        "owing": {"Command": ["false"], "BackoffLimit": 0, "Parameters": {"DAY": {}}},
         "fail": {"Command": ["false"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 3600},
     }
 }
@@ -543,6 +544,79 @@ def use_room_in_queues(client):
     client.call("POST", "/runs/{id}/retry", 202, {"id": run, "leaveRoom": "true"})
 
 
+def use_patches(client):
+    template, schedule = "/job-schedules/{name}/{id}", {"name": "monthly", "id": "patched"}
+    created = client.call("PUT", template, 201, schedule, {"Schedule": "@yearly"}).body
+    patch = {**SCHEDULE, "Priority": 2, "ConcurrencyKey": "acme", "Parameters": {"CUSTOMER": "17"}}
+    patch |= {"NotBefore": "2080-01-01", "NotAfter": "2089-12-31"}
+    assert differences({**patch, "Id": created["Id"]}, client.call("PATCH", template, 200, schedule, patch).body) == []
+    moved = {"Schedule": "0 1 29 2 *"}
+    assert differences(patch | moved, client.call("PATCH", template, 200, schedule, moved).body) == []
+
+    changes = {"job": "monthly", "schedule": "patched"}
+    assert {row["Name"] for row in client.call("GET", "/changes", 200, changes).body} == {created["Id"]}
+    exported = client.call("GET", "/changes", 200, {**changes, "format": "csv", "allColumns": "true"}).text
+    assert exported.splitlines()[1].endswith(",patched")
+
+
+def use_days(client):
+    template, schedule = "/job-schedules/{name}/{id}", {"name": "part", "id": "leap"}
+    client.call("PUT", template, 201, schedule, {"Schedule": "0 0 29 2 *"})
+    run, _ = (
+        client.call("POST", f"{template}/run", 202, {**schedule, "for": f"{year}-02-29"}) for year in (2024, 2020)
+    )
+    day = {"day": "2024-02-29"}
+    for route, job in [("/runs", {"job": "part"}), ("/job/{name}", {"name": "part"})]:
+        assert [row["Id"] for row in client.call("GET", route, 200, job | day).body] == [run.body["Id"]]
+    for action, more in [("cancel", {}), ("retry", {"reason": "Cancelled"}), ("delete", {"status": "Queued"})]:
+        assert client.call("POST", f"/runs/{action}", 200, {"job": "part", **day, **more}).body["Count"] == 1
+
+
+def use_missing_work(client):
+    node, job = client.node, {"job": "owing"}
+    first, second = (node.trigger("owing", word, Parameters={"DAY": word}) for word in ("first", "second"))
+    for run in (first, second):
+        node.until_status("owing", run, "Failed")
+
+    def listed(parameters):
+        return [item["Id"] for item in client.call("GET", "/missing", 200, job | parameters).body["Items"]]
+
+    def retried(parameters):
+        return client.call("POST", "/missing/retry", 200, job | parameters).body["Started"]
+
+    page = client.call("GET", "/missing", 200, {**job, "limit": 1, "consistency": "stale"}).body
+    assert [item["Id"] for item in page["Items"]] == [first]
+    assert listed({"after": page["Next"]}) == [second]
+    assert retried({"after": page["Next"], "dryRun": "true"}) == 1
+    client.call("GET", "/missing", 304, {"If-None-Match": "*"})  # other runs may still change the list
+
+    run = node.get(f"/runs/{first}")
+    matching, others = selecting(run)
+    matching |= {"to": run["FinishTimestamp"] + DAY_MS, "param": "DAY=first", "item": first}
+    assert node.request("PUT", "/job-schedules/owing/leap", {"Schedule": "0 0 29 2 *"}).status == 201
+    others |= {"schedule": "leap", "group": "a" * 16, "concurrencyKey": "other", "day": "2024-02-29"}
+    for name, value in others.items():
+        assert listed({**matching, name: value}) == []
+        assert retried({**matching, name: value}) == 0
+    assert listed(matching) == [first]
+    assert retried({**matching, "includeUnknown": "true"}) == 1
+    assert len(node.get(f"/runs/{first}")["Retries"]) == 1
+
+    client.call("POST", "/missing/dismiss", 200, body={"Job": "owing", "Id": second, "Reason": "OPS-144"})
+    assert node.get(f"/runs/{second}")["Dismissal"]["Reason"] == "OPS-144"
+    assert listed({"item": second}) == []
+
+
+def use_dismissals_of_notices(client):
+    node, notices = client.node, {"Notices": True}
+    run = node.trigger("noisy")
+    node.until_status("noisy", run, "Failed")
+    client.call("POST", "/queues/{name}/dismiss", 204, {"name": "noisy"}, notices)
+    client.call("POST", "/runs/{id}/dismiss", 400, {"id": run}, notices)  # only a whole job has notices
+    client.call("POST", "/job-schedules/{name}/{id}/dismiss", 400, {"name": "noisy", "id": "leap"}, notices)
+    assert "noisy" in jobs_needing_attention(node)
+
+
 def use_skips(client):
     """Needs the node of `WITH_OUTAGE`."""
     skips = {"job": "report", "from": 1, "consistency": "stale"}
@@ -592,6 +666,10 @@ USES = (
     use_single_dismissals,
     use_former_schedules,
     use_room_in_queues,
+    use_patches,
+    use_days,
+    use_missing_work,
+    use_dismissals_of_notices,
 )
 """In the order in which they run."""
 

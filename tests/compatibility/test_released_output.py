@@ -43,7 +43,9 @@ NOT_COMPARED = {
 }
 """`test_released_commands` and `test_released_settings` check these."""
 
-OF_NEW_LOG = r"^(aliases|cluster|groups|history|make_up_of_a_job|queues|role \w+|runs of \w+|schedules|single_\w+):"
+OF_NEW_LOG = (
+    r"^(aliases|cluster|groups|history|make_up_of_a_job|missing_work|queues|role \w+|runs of \w+|schedules|single_\w+):"
+)
 
 VARYING = [
     ("", r"\b[0-9a-f]{8}-[0-9]+\b(?=[\",])"),  # the id of a request

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from slimjobs.eventlog.events.levels import EVENT_LEVEL, OLDEST_LEVEL
+from slimjobs.eventlog.events.levels import OLDEST_LEVEL
 from tests.compatibility.public_surface import run_command, single_node
 from tests.compatibility.releases import ARCHIVES, LAST_RELEASE, RELEASES, Archive, gate_marks
 from tests.support.builds import CURRENT, RELEASED_CODE, extract_release, patched
@@ -155,11 +155,12 @@ def test_recovery_raises_an_older_directory(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("settings", "levels"), [({}, [EVENT_LEVEL]), (HOLD, [])])
+@pytest.mark.parametrize(("settings", "levels"), [({}, [NEXT_LEVEL]), (HOLD, [])])
 def test_restore_raises_the_level_unless_it_is_held(tmp_path, settings, levels):
     backup, directory = LAST_RELEASE.folder / "full.backup", tmp_path / "data"
-    run_command("cluster", "recover", "--from", backup, "--directory", directory, **settings)
-    events = map(json.loads, run_command("log", "cat", "--json", "--directory", directory).stdout.splitlines())
+    run_command("cluster", "recover", "--from", backup, "--directory", directory, build=NEXT_VERSION, **settings)
+    printed = run_command("log", "cat", "--json", "--directory", directory, build=NEXT_VERSION).stdout
+    events = map(json.loads, printed.splitlines())
     raised = [event for event in events if event["Type"] == "LevelRaised" and event["Cause"] == "recover"]
     assert [event["Level"] for event in raised] == levels
 

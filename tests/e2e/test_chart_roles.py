@@ -7,7 +7,7 @@ import pytest
 
 from tests.e2e.support.chart import CHART, helm, release, rendered
 from tests.e2e.support.manifests import one
-from tests.support.builds import LAST_CODE
+from tests.support.builds import TENTH_CODE
 
 SETTING = "SlimFaas__InternalRole"
 BACKUP = {"schedule": "@daily", "claim": "backups"}
@@ -36,9 +36,9 @@ def notes(values, chart=CHART):
 
 @pytest.fixture(scope="module")
 def reused(tmp_path_factory):
-    """The chart as `helm upgrade --reuse-values` sees it: with the defaults of the previous release."""
+    """The chart as `helm upgrade --reuse-values` sees it: each such upgrade keeps the defaults of 0.10.0."""
     chart = shutil.copytree(CHART, tmp_path_factory.mktemp("reused") / "chart")
-    show = ["git", "show", f"{LAST_CODE.commit}:deploy/chart/values.yaml"]
+    show = ["git", "show", f"{TENTH_CODE.commit}:deploy/chart/values.yaml"]
     (chart / "values.yaml").write_bytes(subprocess.check_output(show, cwd=CHART))
     return chart
 

@@ -23,7 +23,7 @@ from typing import Final
 SOURCES: Final = Path(__file__).parent / "go"
 # It uses the same versions of modules as go/, so that common ones are compiled once.
 HELM: Final = Path(__file__).parent / "helm"
-KUBERNETES: Final = "1.37.3"  # as in go.mod; the API server reports it to clients
+KUBERNETES: Final = "1.38.0"  # as in go.mod; the API server reports it to clients
 
 
 def built(sources: Path = SOURCES) -> Path:

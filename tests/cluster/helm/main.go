@@ -12,14 +12,15 @@ import (
 	"fmt"
 	"os"
 
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/chart/common/util"
+	"helm.sh/helm/v4/pkg/chart/loader"
+	"helm.sh/helm/v4/pkg/engine"
 	"k8s.io/client-go/rest"
 )
 
 func main() {
-	release := chartutil.ReleaseOptions{Name: os.Args[2], Namespace: os.Args[3], IsInstall: true}
+	release := common.ReleaseOptions{Name: os.Args[2], Namespace: os.Args[3], IsInstall: true}
 	var cluster *rest.Config
 	if len(os.Args) > 4 {
 		release.IsInstall, release.IsUpgrade = os.Args[4] == "install", os.Args[4] == "upgrade"
@@ -36,7 +37,7 @@ func main() {
 	}
 }
 
-func render(path string, release chartutil.ReleaseOptions, cluster *rest.Config) (map[string]string, error) {
+func render(path string, release common.ReleaseOptions, cluster *rest.Config) (map[string]string, error) {
 	var overrides map[string]any
 	if err := json.NewDecoder(os.Stdin).Decode(&overrides); err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func render(path string, release chartutil.ReleaseOptions, cluster *rest.Config)
 	if err != nil {
 		return nil, err
 	}
-	values, err := chartutil.ToRenderValues(chart, overrides, release, nil)
+	values, err := util.ToRenderValues(chart, overrides, release, nil)
 	if err != nil {
 		return nil, err
 	}

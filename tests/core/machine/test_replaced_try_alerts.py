@@ -242,7 +242,7 @@ def test_each_failure_of_a_chain_has_its_own_day():
     entry = only_entry(scene.wait(MINUTE))
     assert entry["Id"] == run_id_text(first)
     assert entry["Failures"] == 1
-    assert scene.state.deferred_failures.has_failure_of(second)
+    assert scene.state.deferred_failures.deferred_to(second) is not None
 
 
 def test_failure_waits_for_an_active_newer_run_although_the_newest_is_far_away():
@@ -401,7 +401,7 @@ def test_failure_that_does_not_fit_into_the_table_is_final(monkeypatch, is_repla
     assert only_entry(scene.wait(MINUTE))["Id"] == run_id_text(failed)
     scene.succeed(newer)
     small, _ = replace_waiting_try(scene)
-    assert scene.state.deferred_failures.has_failure_of(small)
+    assert scene.state.deferred_failures.deferred_to(small) is not None
 
 
 def test_table_has_the_same_size_after_a_snapshot_and_regains_its_room(monkeypatch):

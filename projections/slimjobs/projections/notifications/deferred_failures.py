@@ -47,9 +47,6 @@ class DeferredFailures(dict[RunId, bytes]):
     def has_room_for(self, failure: RunFailure) -> bool:
         return self.size + ROW_BYTES + len(encode((failure,))) <= MAX_BYTES
 
-    def has_failure_of(self, run: RunId) -> bool:
-        return self.deferred_to(run) is not None
-
     def deferred_to(self, failed: RunId) -> RunId | None:
         """The run for which this run's failure waits. Searching for the id saves decoding every row."""
         packed_id = encode(run_id_text(failed))

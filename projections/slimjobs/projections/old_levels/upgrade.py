@@ -69,7 +69,7 @@ def _list_of(state: State, definition: str) -> FailedRuns:
         owing = owing_schedules(state, failure.job) if failure.is_scheduled else ()
         if is_unfinished(state, failure.requeued_as) or any(owed.has(Cause.FAILED) for _, owed in owing):
             continue
-        if state.deferred_failures.has_failure_of(failure.run):  # it waits for a newer run, as for a next try
+        if state.deferred_failures.deferred_to(failure.run) is not None:  # it waits, as for a next try
             continue
         entry = new_entry(_work_of_failure(state, failure), failure.run, failure.at, failure.admission)
         row.add(entry._replace(ends_with_any_success=True))

@@ -181,13 +181,21 @@ def without_later_events(body):
     return body | {name: [each for each in body[name] if each.get("Type") != "FailureUnlisted"] for name in lists}
 
 
+def with_time_of_cursor(body, expected):
+    """A cursor of `/missing` ends with the time of the log's last record, which every write changes."""
+    if not (isinstance(body, dict) and "~" in (body.get("Next") or "") and expected.get("Next")):
+        return body
+    position = body["Next"].rpartition("~")[0]
+    return body | {"Next": f"{position}~{expected['Next'].rpartition('~')[2]}"}
+
+
 def observed(response, expectation):
     """The part of a response that the expectation's `holds` describes."""
     if "only" in expectation and response.status == 200:
         return [entry for entry in response.body if not differences(expectation["only"], entry)]
     if not expectation.get("digest"):
-        knows_the_event = "FailureUnlisted" in str(expectation["holds"])
-        return response.body if knows_the_event else without_later_events(response.body)
+        body = with_time_of_cursor(response.body, expectation["holds"])
+        return body if "FailureUnlisted" in str(expectation["holds"]) else without_later_events(body)
     headers = {name: response.headers[name] for name in expectation["holds"]}
     return headers | {"Bytes": len(response.content), "Sha256": hashlib.sha256(response.content).hexdigest()}
 

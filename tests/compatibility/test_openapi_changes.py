@@ -13,7 +13,8 @@ from tests.compatibility.releases import LAST_RELEASE
 REMOVED = object()
 SCHEMAS = ("components", "schemas")
 LIST_RUNS = ("paths", "/job/{name}", "get")
-LIMIT = (*LIST_RUNS, "parameters", 2)
+LIST_PARAMETERS = [each["name"] for each in reduce(getitem, LIST_RUNS, LAST_RELEASE.load("openapi.json"))["parameters"]]
+LIMIT = (*LIST_RUNS, "parameters", LIST_PARAMETERS.index("limit"))
 ARGS = (*SCHEMAS, "TriggerAsked", "properties", "Args")
 PAUSED = (*SCHEMAS, "ScheduleAsked", "properties", "Paused")
 BOOLEAN_OR_NULL = {"anyOf": [{"type": "boolean"}, {"type": "null"}]}

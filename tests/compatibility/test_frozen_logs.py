@@ -4,13 +4,18 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.errors import Unavailable
+from slimjobs.core.machine.attention.missing_parts import Selection, read_part
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import ShowCluster, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.machine.stepping import StepBudget, at_once
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, OLDEST_LEVEL
 from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.raft import EntryKind
+from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
 from slimjobs.projections.views import RunStatus, Status
 from tests.compatibility import frozen_logs
@@ -93,3 +98,17 @@ def test_leader_without_space_for_the_new_level_serves_reads_and_decides_nothing
     world.settle()
     assert written_after(world, name)[0] == (LevelRaised(OLDEST_LEVEL),)
     assert not world.unfinished()
+
+
+def test_missing_work_is_refused_instead_of_empty_until_there_is_space_for_the_new_level():
+    def first_part():
+        return at_once(read_part(world.machine.state, ADMINISTRATOR, Selection(RunFilter()), StepBudget()))
+
+    world = started_on("10-reported-failure", writable_bytes=100)
+    world.settle()
+    assert isinstance(first_part(), Unavailable)
+
+    world.disk.writable_bytes = 1 << 20
+    world.crash()
+    world.settle()
+    assert len(first_part().items) == 1

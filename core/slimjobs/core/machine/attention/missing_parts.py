@@ -11,10 +11,19 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide import access
-from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownQueue, UnknownSchedule
+from slimjobs.core.decide.errors import (
+    FieldError,
+    Invalid,
+    Refusal,
+    Unavailable,
+    UnavailableKind,
+    UnknownQueue,
+    UnknownSchedule,
+)
 from slimjobs.core.machine.attention.missing_work import MissingWork
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.stepping import StepBudget, Steps
+from slimjobs.eventlog.events.levels import OLDEST_LEVEL
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.history.views import RunFilter
@@ -26,6 +35,9 @@ from slimjobs.projections.work.missing import START, Item, ItemState, Position, 
 
 _OWN_RUNS: Final = RunScope(with_default=False)
 _VISITS_PER_MATCH: Final = 3
+_NOT_LISTED_YET: Final = Unavailable(
+    "the data is of an older release, and the leader needs disk space to upgrade it", kind=UnavailableKind.NOT_READY
+)
 
 _timetables: Final = TimetableCache()
 
@@ -104,7 +116,9 @@ def read_totals(state: State, viewer: Rights, where: RunFilter, budget: StepBudg
 
 
 def _refusal(state: State, viewer: Rights, selection: Selection) -> Refusal | None:
-    """A misspelt filter must not look as if all work were done."""
+    """Neither a misspelt filter nor a state without the list may look as if all work were done."""
+    if state.level < OLDEST_LEVEL:
+        return _NOT_LISTED_YET
     where = selection.where
     job = where.job
     if where.schedule is not None:

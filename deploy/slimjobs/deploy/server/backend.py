@@ -62,8 +62,19 @@ async def open_kubernetes(
             return None
         return "" if active.chosen_pod is None else active.chosen_pod.uid
 
+    def definition_of(run: RunId) -> str | None:
+        active = machine.state.active.get(run)
+        return None if active is None else machine.state.versions[active.definition].name
+
     def ownership() -> Ownership:
-        return Ownership(machine.state.cluster, installation, lambda run: run in machine.state.finished, chosen_pod)
+        return Ownership(
+            machine.state.cluster,
+            installation,
+            has_finished=lambda run: run in machine.state.finished,
+            chosen_pod=chosen_pod,
+            definition_of=definition_of,
+            is_declared=lambda name: name in machine.state.current,
+        )
 
     async with (
         open_api(access) as api,

@@ -33,9 +33,9 @@ def pod(phase="Pending", deleted=None, **spec):
     return written
 
 
-def other_run(name):
-    """The Job and the gated pod of another run of this job."""
-    written = copy.deepcopy(job()), pod(**GATES)
+def other_run(name, pod_spec=GATES):
+    """The Job and the pod of another run of this job."""
+    written = copy.deepcopy(job()), pod(**pod_spec)
     object_name = job_object_name(name, OTHER_RUN)
     owner = {"batch.kubernetes.io/controller-uid": "other", "batch.kubernetes.io/job-name": object_name}
     for each in written:
@@ -54,10 +54,17 @@ class Scene:
         self.api.responses["PATCH", f"{JOBS}/{NAME}"] = CannedResponse(200, job("Failed"))
         self.chosen = {RUN: "", OTHER_RUN: ""}
         self.cluster = CLUSTER
+        self.definitions = {RUN: "fibonacci", OTHER_RUN: "other"}
+        self.declared = {"fibonacci", "other"}
         self.faults = ()
 
     def ownership(self):
-        return Ownership(self.cluster, chosen_pod=self.chosen.get)
+        return Ownership(
+            self.cluster,
+            chosen_pod=self.chosen.get,
+            definition_of=self.definitions.get,
+            is_declared=self.declared.__contains__,
+        )
 
     async def lead(self, jobs, pods=()):
         self.api.responses["GET", JOBS] = listing(*jobs)
@@ -163,11 +170,31 @@ async def test_no_fault_on_a_former_leader_that_sees_its_successor_lift_a_gate(s
 @pytest.mark.parametrize(("name", "policy"), [("fibonacci", "TerminatingOrFailed"), ("other", "Failed")])
 async def test_fault_ends_only_with_a_gated_pod_of_the_same_job(scene, name, policy):
     await scene.lead([job()], [pod()])
+    scene.definitions[OTHER_RUN] = name
     other_job, other_pod = other_run(name)
     await scene.see(JOBS, other_job)
     await scene.see(PODS, other_pod)
     assert bool(scene.faults) == (policy == "Failed")
     assert await scene.new_job() == (True, policy)
+
+
+async def test_fault_stays_until_every_affected_job_has_kept_its_gate(scene):
+    other_job, stripped_pod = other_run("other", pod_spec={})
+    await scene.lead([job(), other_job], [pod(), stripped_pod])
+    _, gated_pod = other_run("other")
+    gated_pod["metadata"] |= {"name": "next", "uid": "next"}
+    await scene.see(PODS, gated_pod)
+    assert scene.faults
+    assert await scene.new_job() == (True, "Failed")
+
+
+async def test_fault_of_a_removed_job_ends_with_the_next_pod_of_another(scene):
+    await scene.lead([job()], [pod()])
+    scene.declared.remove("fibonacci")
+    other_job, other_pod = other_run("other")
+    await scene.see(JOBS, other_job)
+    await scene.see(PODS, other_pod)
+    assert scene.faults == ()
 
 
 async def test_node_that_stops_leading_drops_its_fault(scene):

@@ -9,8 +9,8 @@ An admission webhook that rewrites pods with the types of an old Kubernetes drop
     09:20  somebody updates the webhook
     10:00  the next pod of `report` has its gate                the fault ends
 
-A pod of another job does not end the fault, since a webhook may select pods by their labels. Nothing is stored: a new
-leader finds out again from the pods that it sees.
+A webhook may select pods by their labels, so the fault lasts until each affected job has kept its gate or was removed.
+Nothing is stored: a new leader finds out again from the pods that it sees.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _FAULT: Final = AttentionEntry(
     AttentionKind.PODS_NOT_GATED,
     AttentionSeverity.FAULT,
     "Something removes the scheduling gate from new pods, so Kubernetes can start two pods for one run",
-    "update the admission webhook that drops `schedulingGates`, and run the job that the leader's log names again",
+    "update the admission webhook that drops `schedulingGates`, and run the jobs that the leader's log names again",
 )
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
@@ -49,8 +49,8 @@ class StrippedGates:
     def __init__(self, api: Api, namespace: str) -> None:
         self._api = api
         self._namespace = namespace
-        self._affected_job = ""
-        """The job of the last pod that had lost its gate, as in the names of its objects."""
+        self._affected: set[str] = set()
+        """The definitions whose latest pod has lost its gate."""
         self._unsafe: dict[str, Owner] = {}
         """The Jobs that have such a pod, and still have `TerminatingOrFailed`, by uid."""
         self._has_unsafe = trio.Event()
@@ -58,27 +58,30 @@ class StrippedGates:
 
     @property
     def are_found(self) -> bool:
-        return bool(self._affected_job)
+        return bool(self._affected)
 
     def report_to(self, report: ReportFaults) -> None:
         """Report the fault now, and whenever it begins or ends."""
         self._report = report
-        self._set_affected_job(self._affected_job)
+        self._report_fault()
 
     # Only a pod's first state counts. A former leader may still be watching when its successor lifts a gate.
     def check(self, ownership: Ownership, job: JobSummary, pod: PodSummary) -> None:
         """Judge the state in which a pod was first seen."""
-        name = job.owner.name.rpartition("-")[0]
+        were_found = self.are_found
+        name = ownership.definition_of(job.owner.run)
         relies_on_gate = job.has_gate or job.counts_stops  # a webhook may have stripped the Job's template too
-        if pod.state is PodState.GATED and name == self._affected_job:
-            self._set_affected_job("")
-        elif relies_on_gate and pod.state is PodState.ACTIVE and ownership.has_not_chosen(pod):
-            if name != self._affected_job:
+        if pod.state is PodState.GATED:
+            self._affected = set(filter(ownership.is_declared, self._affected - {name}))
+        elif name and relies_on_gate and pod.state is PodState.ACTIVE and ownership.has_not_chosen(pod):
+            if name not in self._affected:
                 _log.warning("a pod of this Job has lost its scheduling gate", name=job.owner.name)
-                self._set_affected_job(name)
+                self._affected.add(name)
             if job.counts_stops:
                 self._unsafe[job.owner.uid] = job.owner
                 self._has_unsafe.set()
+        if self.are_found != were_found:
+            self._report_fault()
 
     async def guard(self) -> None:
         """Change the policy of unsafe Jobs until cancelled. The fault then ends, since no further pod is seen."""
@@ -92,7 +95,8 @@ class StrippedGates:
                         await self._change_policy(job)
         finally:
             self._unsafe.clear()
-            self._set_affected_job("")
+            self._affected.clear()
+            self._report_fault()
 
     async def _change_policy(self, job: Owner) -> None:
         patch = {"metadata": {"uid": job.uid}, "spec": {"podReplacementPolicy": objects.REPLACE_FAILED}}
@@ -101,6 +105,5 @@ class StrippedGates:
         if not isinstance(update_outcome(job.name, response.status, response.body), Unavailable):
             self._unsafe.pop(job.uid, None)
 
-    def _set_affected_job(self, name: str) -> None:
-        self._affected_job = name
-        self._report((_FAULT,) if name else ())
+    def _report_fault(self) -> None:
+        self._report((_FAULT,) if self._affected else ())

@@ -22,13 +22,16 @@ class Ownership(NamedTuple):
     """The observer's cluster and installation. Without a `cluster`, every object is kept whole.
 
     `has_finished` tells whether the end of a run is in the log. `chosen_pod` gives the uid of the pod that the log
-    lets a run start. That is empty before the first choice, and None if the run is not active.
+    lets a run start. That is empty before the first choice, and None if the run is not active. `definition_of`
+    names the definition of an active run, and `is_declared` tells whether that definition still exists.
     """
 
     cluster: str = ""
     installation: str = ""
     has_finished: Callable[[RunId], bool] = lambda _: False
     chosen_pod: Callable[[RunId], str | None] = lambda _: None
+    definition_of: Callable[[RunId], str | None] = lambda _: None
+    is_declared: Callable[[str], bool] = lambda _: True
 
     def job(self, job: JobObject) -> JobSummary | None:
         """Reduce a Job that has changed."""

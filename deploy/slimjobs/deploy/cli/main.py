@@ -188,6 +188,8 @@ def _invoke() -> None:
     try:
         with suppress(click.exceptions.Exit), slimjobs.make_context("slimjobs", sys.argv[1:]) as context:
             slimjobs.invoke(context)
+    except CommandError:
+        raise  # without importing the client, which a command that has changed its user may be unable to read
     except Exception as error:
         if isinstance(error, ClientError):
             raise command_error(error) from error

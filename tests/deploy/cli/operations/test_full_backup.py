@@ -19,8 +19,10 @@ from slimjobs.core.node.backups.blocks import BackupBegin, BackupEnd, BlockKind,
 from slimjobs.core.node.backups.folder import NAME
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
+from tests.compatibility.releases import THIRD_RELEASE
 from tests.deploy.cli.support.machine import as_root
 from tests.deploy.cli.support.schedules import NOT_DUE
+from tests.support.builds import REPOSITORY, from_tree
 from tests.support.jobs import ENDLESS
 from tests.support.mock_server import MockHandler, MockServer
 from tests.support.nodes import SLIMJOBS, node, slimjobs, started
@@ -308,6 +310,19 @@ def test_root_recovers_as_the_owner_of_the_folder(backup, home, mode, owner):
         done = slimjobs("cluster", "recover", *arguments, "--directory", str(home / "data"))
         assert done.returncode == 0, done.stderr
         assert {each.owner() for each in home.rglob("*")} == {owner}
+
+
+@as_root
+@pytest.mark.slow
+def test_root_learns_that_the_owner_may_not_read_the_code(home, tmp_path):
+    (code := tmp_path / "code").mkdir(0o700)
+    for portion in REPOSITORY.glob("*/slimjobs"):
+        shutil.copytree(portion, code / portion.relative_to(REPOSITORY), ignore=shutil.ignore_patterns("__pycache__"))
+    recover = ["cluster", "recover", "--from", THIRD_RELEASE.folder / "full.backup", "--directory", home / "data"]
+    done = from_tree("private", code).run(*recover)
+    assert done.returncode == 1
+    assert done.stderr.startswith("slimjobs: the directory's owner may not read this copy of slimjobs")
+    assert list(home.glob("data/*")) == []
 
 
 @as_root

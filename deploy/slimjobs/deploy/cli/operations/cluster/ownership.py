@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.storage.identity import IDENTITY
 
 
@@ -29,7 +30,16 @@ def as_owner_of(directory: Path) -> Iterator[None]:
             # The owner may be unable to reach the directory, as with a copy in /root. Their own link is no such case.
             if closed and above[closed] != owner.st_uid and not stat.S_ISLNK(owner.st_mode):
                 undo.close()
-        yield
+        try:
+            yield
+        except ImportError as error:  # some modules are loaded only at their first use
+            if os.getuid() == os.geteuid():
+                raise
+            raise CommandError(
+                ExitCode.FAILED,
+                f"the directory's owner may not read this copy of slimjobs or Python ({error}); "
+                "repeat the command with the copy that runs the node",
+            ) from None
 
 
 def _owner(directory: Path) -> os.stat_result:

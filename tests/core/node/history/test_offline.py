@@ -116,6 +116,7 @@ def test_released_directories_have_a_history(archive, tmp_path):
     archive.unpack(tmp_path)
     directories = [path.parent for path in tmp_path.rglob("identity")]
     assert directories
+    first_stored = 14_820 if archive.name == "counted.tar.gz" else 1  # that release has dropped its oldest rows
     for directory in directories:
         entries = list(read_log(directory).entries())
         records = [(each.index, decode_record(each.payload)) for each in entries if each.kind is EntryKind.RECORD]
@@ -125,6 +126,6 @@ def test_released_directories_have_a_history(archive, tmp_path):
             stored = set(ids_of(all_pages(history.runs, RunFilter(), 1000)))
             assert stored >= enqueued
             assert stored or archive.name == "crowd.tar.gz"  # its schedules have only been skipped
-            assert history.progress.start.index == (1 if has_store else entries[0].index)
+            assert history.progress.start.index == (first_stored if has_store else entries[0].index)
             if entries[0].index == 1:
                 assert_equals_fold(history, records)

@@ -1,5 +1,7 @@
 """Archives of given records with a deep index, and the comparison of its answers with those of a scan."""
 
+import json
+import re
 import sys
 import tempfile
 from bisect import bisect_left
@@ -162,10 +164,17 @@ def assert_same_history(view, store, folder, samples, *chosen):
 
 
 def _assert_same_proof(view, store, run):
+    """The proof has every line of the run, except those with a field that is the id of another run."""
+    parts = list(read_parts(store))
+    runs = {each.decode() for part in parts for each in re.findall(rb'"run":"(\w+)"', b"".join(part.lines))}
+
+    def names_another_run(line):
+        return any(isinstance(value, str) and value != run and value in runs for value in json.loads(line).values())
+
     prover = InclusionProver()
-    for part in read_parts(store):
+    for part in parts:
         for line, leaf in zip(part.lines, part.leaves, strict=True):
-            prover.append(leaf, chosen=f'"run":"{run}"'.encode() in line)
+            prover.append(leaf, chosen=f'"run":"{run}"'.encode() in line and not names_another_run(line))
     paths = {leaf: list(map(to_base64, path)) for leaf, path in prover.finish().items()}
     proof = prove_run(view, run)
     assert ({each.leaf: each.path for each in proof.lines}, proof.checkpoint) == (paths, part.checkpoint.decode())

@@ -1,7 +1,7 @@
 """Says whether a path exists, and raises `OSError` if that cannot be known.
 
 `Path.exists`, `Path.is_file` and `Path.is_dir` answer False after any error. An archive that this user may not read
-would then count as altered, and a file on a failing disk as one to create anew. Use `os.path` where any error should
+would then count as altered, and a file on a failing disk as one to create again. Use `os.path` where any error should
 mean no, as for a feature of the kernel.
 """
 

@@ -332,7 +332,7 @@ def test_cli_page_lists_commands_and_exit_codes() -> None:
     [
         (("run failed with", "shown as", "cause", "what to do"), REASONS | {CANCELLED}),
         (("`Kind` in `Why`", "cause"), WhyKind),
-        (("no run because of", "cause"), {*SkipReason, "PassedOver"}),
+        (("no run because of", "cause"), {*SkipReason, "Moved"}),
     ],
     ids=["failed", "waiting", "skipped"],
 )

@@ -127,7 +127,8 @@ def test_second_install_and_upgrade_spare_a_running_job(host, alice):
     assert host.sh(kept) == before
     assert "differs" in alice.refusal("sudo slimjobs install jobs.json")
 
-    upgrade, replace_environment, release = manual_blocks("Upgrade")
+    upgrade, release = manual_blocks("Upgrade")
+    (replace_environment,) = manual_blocks("Replace the environment", "docs/upgrading.md")
     alice.sh("cp /shared/slimjobs-*.whl .")
     assert "runner is outdated" in alice.sh(upgrade.replace("--upgrade", "--force-reinstall --no-deps"))
     assert host.unit_property("MainPID", RUNNER) == runner

@@ -160,7 +160,7 @@ def test_released_installation_is_upgraded_and_then_converted(host, alice):
     assert "sudo slimjobs install --separate-users" in alice.sh("sudo slimjobs install")
     assert set(output_of(alice, "reach")) == {*PRIVATE, "data", "variable", "signal"}
 
-    (convert,) = manual_blocks("Give the node its own user")
+    (convert,) = manual_blocks("Give the node its own user", "docs/upgrading.md")
     assert re.search("active runs of .*held", alice.refusal(convert))
     assert host.sh("getent passwd slimjobs-node || true") == ""
     assert host.unit_property("MainPID", RUNNER) == runner

@@ -27,6 +27,7 @@ from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import CANCELLED, PodChosen, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
 from slimjobs.eventlog.events.schedules import FailureUnlisted, ScheduleId
 from slimjobs.eventlog.raft.types import Index, NodeId
+from slimjobs.projections.definitions.chains import Chains
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.deferred_failures import DeferredFailures, RunFailure
 from slimjobs.projections.notifications.faults import ReportedFaults
@@ -740,6 +741,18 @@ class State:
         self.skipped_times: dict[ScheduleId, bytes] = {}
         self.undone: dict[str, dict[str, Any]] = {}
         self.old_rules = NO_OLD_RULES
+
+    def chains(self, *, with_former: bool = False) -> Chains:
+        """Which jobs start which. `with_former` adds the links of the former definitions that runs may still have."""
+        cache = self.work_indexes
+        configuration = self.next_version, len(self.current)
+        if cache.chains_configuration != configuration:
+            cache.chains_configuration = configuration
+            cache.chains.clear()
+        if with_former not in cache.chains:
+            versions = map(self.versions.__getitem__, self.versions if with_former else self.current.values())
+            cache.chains[with_former] = Chains((each.name, each.definition) for each in versions)
+        return cache.chains[with_former]
 
     def definition_for(self, job: str) -> Version | None:
         """The version that applies to triggers of this name: its own, or Default's. None before any is known."""

@@ -18,6 +18,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, split_ids
+from slimjobs.projections.definitions.chains import Link
 from slimjobs.projections.state import Queue, Run, State, unpack_queued
 from slimjobs.projections.work import identity, unfinished_tries
 from slimjobs.projections.work.failed_runs import NO_INPUT, NO_RUN, Failed, FailedRuns, Field
@@ -59,11 +60,7 @@ def _indexes(state: State) -> WorkIndexes:
     if indexes.configuration != configuration:
         indexes.configuration = configuration
         indexes.by_queue.clear()
-        indexes.parents.clear()
         indexes.of_active.clear()
-        for version in state.versions.values():
-            for target in (*version.definition.on_success, *version.definition.on_failure):
-                indexes.parents.setdefault(target, set()).add(version.name)
     return indexes
 
 
@@ -114,10 +111,7 @@ def _find(state: State, name: str, kind: Kind, digest: bytes, limit: int = _MAX_
 
 def _jobs_before(state: State, name: str) -> list[str]:
     """The jobs with unfinished runs that may lead to a run of this one, at any depth."""
-    parents = _indexes(state).parents
-    found = sorted(parents.get(name, ()))
-    for job in found:
-        found += sorted(parents.get(job, set()).difference(found))
+    found = state.chains(with_former=True).before(name, Link.FOLLOW_UP)
     return [job for job in found if job in state.queues and state.queues[job].has_unfinished_runs]
 
 

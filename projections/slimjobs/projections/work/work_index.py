@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Final
 
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+from slimjobs.projections.definitions.chains import Chains
 from slimjobs.projections.work.failed_runs import Failed
 
 _KEY_BYTES: Final = 7
@@ -71,14 +72,15 @@ class WorkIndex:
 class WorkIndexes:
     """All that is cached about the work of unfinished runs."""
 
-    __slots__ = ("by_queue", "configuration", "of_active", "parents", "tries")
+    __slots__ = ("by_queue", "chains", "chains_configuration", "configuration", "of_active", "tries")
 
     def __init__(self) -> None:
         self.by_queue: dict[str, WorkIndex] = {}
-        self.parents: dict[str, set[str]] = {}
-        """The jobs that have each job as a follow-up."""
+        self.chains: dict[bool, Chains] = {}
+        """The results of `State.chains`, for the definitions that `chains_configuration` stands for."""
+        self.chains_configuration: object = None
         self.configuration: object = None
-        """Changes with the definitions, on which `by_queue`, `parents` and `of_active` depend."""
+        """Changes with the definitions, on which `by_queue` and `of_active` depend."""
         self.of_active: dict[RunId, Failed] = {}
         """For some active runs, the entry that their failure would get."""
         self.tries: dict[str, WorkIndex] = {}

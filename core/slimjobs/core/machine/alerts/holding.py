@@ -65,7 +65,7 @@ def _next_run_through_parents(state: State, item: Item, due_by: int, now_ms: int
         return None
     if item.has_own_time:
         return NextRun(is_under_way=item.next_run is not None, is_coming_soon=False)
-    jobs = _with_ancestors(state, item.job)
+    jobs = {item.job, *state.chains().before(item.job)}
     due_times = [each.next_due for name in jobs for each in state.schedules.in_force(name) if not each.is_paused]
     if not due_times:
         return None
@@ -73,15 +73,3 @@ def _next_run_through_parents(state: State, item: Item, due_by: int, now_ms: int
     is_under_way = any(item.instant < each <= due_by for each in active_times)
     has_queued_runs = any(queue.name in jobs for queue in state.waiting_queues())
     return NextRun(is_under_way, has_queued_runs or any(NEVER < each <= now_ms + HOLD_MS for each in due_times))
-
-
-def _with_ancestors(state: State, job: str) -> set[str]:
-    """The job, the jobs that start it, the jobs that start those, and so on."""
-    definitions = ((name, state.versions[number].definition) for name, number in state.current.items())
-    children_of = {name: (*each.group_of, *each.on_success, *each.on_failure) for name, each in definitions}
-    jobs = {job}
-    while True:
-        parents = {name for name, children in children_of.items() if not jobs.isdisjoint(children)}
-        if parents <= jobs:
-            return jobs
-        jobs |= parents

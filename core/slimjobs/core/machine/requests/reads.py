@@ -20,6 +20,7 @@ from slimjobs.core.machine.stepping import UNLIMITED, StepBudget, Steps
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.projections.definitions.chains import Link
 from slimjobs.projections.metrics.gauges import Gauges, gauges_of
 from slimjobs.projections.queues.pools import status_of_pools
 from slimjobs.projections.queues.slots import pool_holders
@@ -168,16 +169,9 @@ def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
 
 def _started_by(state: State, job: str) -> tuple[tuple[str, tuple[str, ...]], ...]:
     """The definitions that start a job as an item of a group or as a follow-up, by the key that names the job."""
-    starters: dict[str, list[str]] = {"GroupOf": [], "OnSuccess": [], "OnFailure": []}
-    for name, version in state.current.items():
-        definition = state.versions[version].definition
-        if job in definition.group_of:
-            starters["GroupOf"].append(name)
-        if job in definition.on_success:
-            starters["OnSuccess"].append(name)
-        if job in definition.on_failure:
-            starters["OnFailure"].append(name)
-    return tuple((key, tuple(sorted(names))) for key, names in starters.items() if names)
+    links = {"GroupOf": Link.GROUP_OF, "OnSuccess": Link.ON_SUCCESS, "OnFailure": Link.ON_FAILURE}
+    starters = {key: state.chains().parents(job, link) for key, link in links.items()}
+    return tuple((key, tuple(names)) for key, names in starters.items() if names)
 
 
 def show_gauges(query: queries.ShowGauges, ctx: ReadContext) -> Gauges:

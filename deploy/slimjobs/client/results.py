@@ -221,6 +221,8 @@ class JobRun(JsonView):
     estimated_start = _time("EstimatedStartTimestamp")
     started_at = _time("StartTimestamp")
     finished_at = _time("FinishTimestamp")
+    done_by = _time("DoneByTimestamp")
+    succeeded_late = _Field("SucceededLate", bool)
     retry_of = _optional_text("RetryOf")
     requeues = _number("Requeues")
     requeued_as = _optional_text("RequeuedAs")

@@ -16,6 +16,8 @@ def status_text(run: Row) -> str:
     """The status for people. To the service, a cancelled run goes on until it has stopped, and has then failed."""
     if run.get("Stopping"):
         return "Stopping"
+    if run.get("SucceededLate"):
+        return "Succeeded late"
     return "Cancelled" if (run["Status"], run.get("Reason")) == ("Failed", "Cancelled") else str(run["Status"])
 
 
@@ -44,6 +46,8 @@ def outcome_text(run: JobRun) -> str:
     reason = run.failure or run.reason
     if status_text(run.raw) == "Cancelled":
         return printable(reason[:1].lower() + reason[1:])
+    if run.succeeded_late:
+        return f"succeeded {duration_text(run.raw['FinishTimestamp'] - run.raw['DoneByTimestamp'])} after its deadline"
     if run.status == "Failed":
         reason = failure_words(run)
     return printable(f"{run.status.lower()}{f': {reason}' if reason else ''}")
@@ -128,6 +132,8 @@ def run_notes(run: Row) -> Iterator[str]:
         yield f"priority {priority}"
     if due := local_time(run.get("NotBeforeTimestamp", -1)):
         yield f"due {due}"
+    if deadline := local_time(run.get("DoneByTimestamp", -1)):
+        yield f"deadline {deadline}"
     if estimate := local_time(run.get("EstimatedStartTimestamp", -1)):
         yield f"estimated start {estimate}"
     if original := run.get("RetryOf"):

@@ -34,7 +34,8 @@ const LABELS = { Skipped: "No run", Late: "Done late" };
 const labelOf = (kind) => LABELS[kind] ?? kind;
 
 /**
- * A due time counts as late only if its run has succeeded, so that lateness never hides a failure.
+ * A due time counts as late only if its run has succeeded, so that lateness never hides a failure. If the run has a
+ * deadline, only that counts.
  *
  * @param {Fire} fire
  * @returns {Kind}
@@ -44,7 +45,8 @@ function kindOf({ Id: id, Outcome: outcome, run }) {
   if (!run) return "Unknown";
   if (!hasEnded(run)) return "Unfinished";
   const word = statusOf(run);
-  if (word === "Succeeded") return outcome === "Late" || outcome === "MadeUp" ? "Late" : word;
+  if (run.SucceededLate) return "Late";
+  if (word === "Succeeded") return !run.DoneByTimestamp && (outcome === "Late" || outcome === "MadeUp") ? "Late" : word;
   return word === "Failed" || word === "Unknown" ? word : "Cancelled";
 }
 

@@ -1,6 +1,7 @@
 // The lanes of the overview: each job's runs, skipped times and coming times, on one time axis that all jobs share.
 //
-// A run is a bar as wide as it took. Anything but a success also has a sign, so that colour is not the only difference.
+// A run is a bar as wide as it took. Anything but a success in time also has a sign, so that colour is not the only
+// difference. A deadline is a small flag above the bars.
 // The node merges dense marks into a band, which is drawn as a row of strokes and cannot be mistaken for one long run.
 
 import { h, lazy, svg } from "../lib/dom.js";
@@ -10,7 +11,7 @@ import { SIGN_SIZE, sign } from "./due-times.js";
 
 /**
  * @typedef {{from: number, now: number, to: number}} Axis
- * @typedef {"Succeeded" | "Failed" | "Cancelled" | "Running" | "Skipped" | "Coming"} Kind
+ * @typedef {"Succeeded" | "Failed" | "Cancelled" | "Running" | "Skipped" | "Coming" | "Deadline"} Kind
  * @typedef {object} Mark one entry of a `Lane` of `GET /jobs/overview`
  * @property {Kind} Kind
  * @property {number} From
@@ -18,6 +19,7 @@ import { SIGN_SIZE, sign } from "./due-times.js";
  * @property {number} Count how many runs or times it stands for
  * @property {string} [Id] the run, or the schedule of a skipped or coming time; a band has none
  * @property {number} [MadeUp] how many of its skipped times have since got a successful run
+ * @property {number} [Late] how many of its runs have succeeded after their deadline
  * @property {boolean} [isDismissed] set by the page, for a job's last run if its failure is dismissed
  * @property {boolean} [isLong] set by the page, for a run that took unusually long
  * @property {boolean} [isUnstarted] set by the page, for active runs of a job none of which has started
@@ -34,6 +36,10 @@ const THIN = 1.5;
 /** The area that takes a click for a mark, however thin the mark is. */
 const REACH = { x: -4, y: -12, width: 11, height: 24 };
 
+/** A deadline's flag. Its foot is at the origin, and its top at `FLAG_TOP`, above the bars and the signs. */
+const FLAG = "M0 6V-13l5 2.2l-5 2.2";
+const FLAG_TOP = -13;
+
 /** A tick has no label within this distance of the label "now", in percent of the axis. */
 const NOW_LABEL_ROOM = 7;
 
@@ -43,6 +49,7 @@ const NOW_LABEL_ROOM = 7;
  * @type {Record<Kind, {tone: string, noun: string, sign?: Parameters<typeof sign>[0]}>}
  */
 const KINDS = {
+  Deadline: { tone: "neutral", noun: "deadline" },
   Coming: { tone: "neutral", noun: "coming time" },
   Succeeded: { tone: "good", noun: "successful run" },
   Cancelled: { tone: "neutral", noun: "cancelled run", sign: "Cancelled" },
@@ -71,10 +78,13 @@ function describe(mark) {
   const start = shortTime(mark.From);
   const period = `from ${timeRange(mark.From, mark.To)}`;
   const lead = mark.Kind === "Skipped" ? "No run for " : "";
-  if (!mark.Id) return `${lead}${count(mark.Count, KINDS[mark.Kind].noun)} ${period}${madeUpText(mark)}`;
+  const late = mark.Late ? `, ${number(mark.Late)} of them late` : "";
+  if (mark.Kind === "Deadline" && mark.From === mark.To) return `Deadline at ${start}`;
+  if (!mark.Id) return `${lead}${count(mark.Count, KINDS[mark.Kind].noun)} ${period}${madeUpText(mark)}${late}`;
   if (mark.Kind === "Coming") return `Coming at ${start}`;
   if (mark.Kind === "Skipped") return `No run at ${start}${madeUpText(mark)}`;
   if (mark.Kind === "Running") return `${mark.isUnstarted ? "Not started" : "Running"} since ${start}`;
+  if (mark.Late) return `Succeeded late at ${shortTime(mark.To)}, started at ${start}`;
   return `${mark.Kind} after ${duration(mark.To - mark.From)}, started at ${start}${mark.isDismissed ? ", dismissed" : ""}`;
 }
 
@@ -89,10 +99,11 @@ const at = (position, ...shapes) => svg("svg", { x: percentage(position) }, shap
 /**
  * The sign of a kind, centred on the origin. A success has none.
  *
- * @param {Kind | "Unstarted" | "MadeUp"} kind
+ * @param {Kind | "Unstarted" | "MadeUp" | "Late"} kind
  */
 function signOf(kind) {
   if (kind === "Coming") return svg("circle", { class: "coming", r: 3 });
+  if (kind === "Deadline") return svg("path", { class: "deadline", d: FLAG });
   const shown = kind === "Unstarted" ? "Late" : kind; // a clock
   const name = shown === "Late" || shown === "MadeUp" ? shown : KINDS[shown].sign;
   return name && svg("g", { transform: `translate(0 ${-SIGN_SIZE / 2})` }, sign(name, -SIGN_SIZE / 2));
@@ -114,13 +125,14 @@ const band = (x1, x2) => svg("line", { class: "band", x1, x2 });
 function toneOf(mark) {
   if (isMadeUp(mark)) return "good";
   if (mark.isDismissed) return "neutral";
-  return mark.isLong || mark.isUnstarted ? "waiting" : KINDS[mark.Kind].tone;
+  return mark.isLong || mark.isUnstarted || mark.Late ? "waiting" : KINDS[mark.Kind].tone;
 }
 
 /** @param {Mark} mark */
 function signKindOf(mark) {
   if (isMadeUp(mark)) return "MadeUp";
   if (mark.isDismissed) return "Cancelled";
+  if (mark.Late) return "Late";
   return mark.isUnstarted ? "Unstarted" : mark.Kind;
 }
 
@@ -143,6 +155,26 @@ function shapesOf(axis, mark) {
   }
   const lastSign = mark.Kind !== "Coming" && at(right, signOf(kind));
   return [reach, band(ends.x1, ends.x2), stub, at(left, signOf(kind)), lastSign];
+}
+
+/**
+ * Deadlines lead nowhere. A band of them is a dotted line between two flags, so that it covers no run.
+ *
+ * @param {Axis} axis
+ * @param {Mark} mark
+ */
+function deadlineMark(axis, mark) {
+  const left = positionIn(axis, mark.From);
+  const right = positionIn(axis, mark.To);
+  const text = describe(mark);
+  const flag = () => [svg("rect", { class: "reach", ...REACH }), signOf("Deadline")];
+  const line = { class: "deadline", x1: percentage(left), x2: percentage(right), y1: FLAG_TOP, y2: FLAG_TOP };
+  return svg(
+    "g",
+    { key: `Deadline ${mark.From}`, role: "img", "aria-label": text, "data-tip": text, "data-kind": mark.Kind },
+    at(left, flag()),
+    right > left && [svg("line", line), at(right, flag())],
+  );
 }
 
 /**
@@ -184,7 +216,7 @@ export function laneChart(axis, marks, urlOf) {
     svg(
       "svg",
       { y: "50%" },
-      layered.map((mark) => markLink(axis, mark, urlOf(mark))),
+      layered.map((mark) => (mark.Kind === "Deadline" ? deadlineMark(axis, mark) : markLink(axis, mark, urlOf(mark)))),
     ),
   );
 }
@@ -206,7 +238,7 @@ export function laneAxis(axis) {
   return svg("svg", { class: "lane-axis", "aria-hidden": "true" }, labels, label(present, "now", "now"));
 }
 
-/** @typedef {Kind | "Long" | "Band" | "Unstarted" | "MadeUp"} Sample */
+/** @typedef {Kind | "Long" | "Band" | "Unstarted" | "MadeUp" | "Late"} Sample */
 
 /**
  * The entries of the legend, each with a test for the marks that it explains.
@@ -215,6 +247,7 @@ export function laneAxis(axis) {
  */
 const LEGEND = [
   ["Succeeded", "Succeeded", (mark) => mark.Kind === "Succeeded"],
+  ["Succeeded late", "Late", (mark) => mark.Late],
   ["Many runs", "Band", (mark) => !mark.Id && mark.Kind === "Succeeded"],
   ["Unusually long", "Long", (mark) => mark.isLong],
   ["Failed", "Failed", (mark) => mark.Kind === "Failed" && !mark.isDismissed],
@@ -225,6 +258,7 @@ const LEGEND = [
   ["Running", "Running", (mark) => mark.Kind === "Running" && !mark.isUnstarted],
   ["Not started", "Unstarted", (mark) => mark.isUnstarted],
   ["Coming up", "Coming", (mark) => mark.Kind === "Coming"],
+  ["Deadline", "Deadline", (mark) => mark.Kind === "Deadline"],
 ];
 
 /** @param {Sample} name */
@@ -232,7 +266,8 @@ function sample(name) {
   if (name === "Succeeded") return svg("g", { class: "good" }, bar(0, 4));
   if (name === "Band") return svg("g", { class: "good" }, band(-7, 7));
   if (name === "Unstarted") return svg("g", { class: "waiting" }, signOf(name));
-  if (name === "MadeUp") return signOf(name);
+  if (name === "MadeUp" || name === "Late") return signOf(name);
+  if (name === "Deadline") return svg("g", { transform: "translate(-2 7)" }, signOf(name));
   if (name === "Long") return svg("g", { class: "waiting" }, bar(-7, 14));
   return svg("g", { class: KINDS[name].tone }, signOf(name));
 }

@@ -2,11 +2,12 @@
 
 import { attemptReasonText } from "../lib/causes.js";
 import { h, svg } from "../lib/dom.js";
-import { duration, elapsed, now } from "../lib/format.js";
+import { duration, elapsed, now, shortTime } from "../lib/format.js";
 import { hasEnded, joined, runLink, time, withLocalTimes } from "../parts/widgets.js";
-import { span } from "./axes.js";
+import { percentage, positionIn, span } from "./axes.js";
 
 const HEIGHT = 20;
+const LABEL_HEIGHT = 16;
 const MAX_LINKS = 3;
 
 /** Where waits overlap, the later kind in this table is shown. */
@@ -102,6 +103,18 @@ function phasesOf(run, range) {
   return phases;
 }
 
+/** A line across the bar, if the deadline lies on it. Its label is on the side that has more room. */
+function deadlineMark(range, at) {
+  if (!(at >= range.from && at <= range.to)) return null;
+  const position = positionIn(range, at);
+  const x = percentage(position);
+  const side = position < 50 ? { dx: 5 } : { dx: -5, "text-anchor": "end" };
+  return [
+    svg("line", { class: "marker", x1: x, x2: x, y1: -LABEL_HEIGHT, y2: HEIGHT + 3 }),
+    svg("text", { x, y: -5, ...side }, `Deadline ${shortTime(at)}`),
+  ];
+}
+
 export function phasesChart(run) {
   const end = run.FinishTimestamp >= 0 ? run.FinishTimestamp : Math.max(now(), ...run.Events.map((event) => event.At));
   const range = { from: run.InQueueTimestamp, to: Math.max(end, run.InQueueTimestamp + 1) };
@@ -130,10 +143,11 @@ export function phasesChart(run) {
       ),
     ),
   );
+  const deadline = deadlineMark(range, run.DoneByTimestamp);
   return h(
     "div",
-    { class: "phases" },
-    svg("svg", { width: "100%", height: HEIGHT, "aria-hidden": "true" }, bars),
+    { class: deadline ? "phases with-deadline" : "phases" },
+    svg("svg", { width: "100%", height: HEIGHT, "aria-hidden": "true" }, bars, deadline),
     h("ol", null, rows),
   );
 }

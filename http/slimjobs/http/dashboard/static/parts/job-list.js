@@ -13,7 +13,7 @@ import { withLinks } from "./description.js";
 import { MAX_SEARCH_LENGTH, ORDERS, PAGE_SIZE, choiceInUrl } from "./job-rows.js";
 import { DEFAULT_JOB, heldRemark, jobBadges } from "./jobs.js";
 import { changeQuery, pageButtons } from "./paging.js";
-import { ACTIVE, WITHOUT_ATTEMPT } from "./runs.js";
+import { ACTIVE, WITHOUT_ATTEMPT, latenessText } from "./runs.js";
 import {
   ago,
   badge,
@@ -30,6 +30,7 @@ import {
   quiet,
   select,
   status,
+  statusOf,
 } from "./widgets.js";
 
 /**
@@ -124,7 +125,7 @@ function lastRunText(job) {
   const took = last !== null && !causeHasDuration && roughly(last);
   const usual = deviation(job) !== 0 && `usually ${roughly(job.UsualMilliseconds)}`;
   const outcome = cause ? joined([cause, took], " after ").join("") : took && `took ${took}`;
-  return joined([outcome, usual], ", ").join("");
+  return joined([job.LastRun.SucceededLate && latenessText(job.LastRun), outcome, usual], ", ").join("");
 }
 
 /**
@@ -166,7 +167,7 @@ function lastRunCell(job) {
   if (!run) return !isExternal() && quiet("None yet");
   const text = joined([lastRunText(job), missing?.Total > 1 && missingText(job)], "; ").join("");
   const isHarmless = run.Status === "Failed" && !missing && mayUse("read"); // the role `trigger` gets no missing work
-  const word = status(job.Dismissed ? "Dismissed" : run.Status, isHarmless ? "neutral" : undefined);
+  const word = status(job.Dismissed ? "Dismissed" : statusOf(run), isHarmless ? "neutral" : undefined);
   return [
     h("div", null, link(runUrl(run.Job, run.Id), word), " ", quiet(ago(run.FinishTimestamp))),
     tookLong(job) ? secondLine("waiting", [icon("warning"), text]) : secondLine("", text),

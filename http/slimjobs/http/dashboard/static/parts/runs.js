@@ -60,9 +60,13 @@ function progressText({ Total: total, Succeeded: succeeded, Failed: failed }) {
   return `${number(succeeded + failed)} of ${number(total)} ended${failed ? `, ${number(failed)} failed` : ""}`;
 }
 
+/** For a run that has succeeded late. */
+export const latenessText = (run) => `${duration(run.FinishTimestamp - run.DoneByTimestamp)} after its deadline`;
+
 /** What there is to say beside the status. */
 function statusDetail(run) {
   if (run.Stopping) return "";
+  if (run.SucceededLate) return latenessText(run);
   if (isDelayed(run)) return ["due ", time(run.NotBeforeTimestamp)];
   if (run.PositionInQueue > 0) return `#${number(run.PositionInQueue)}`;
   if (run.Progress && statusOf(run) === run.Status) return progressText(run.Progress);

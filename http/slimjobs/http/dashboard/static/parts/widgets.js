@@ -17,6 +17,7 @@ const ICONS = {
 
 const TONES = {
   Succeeded: "good",
+  "Succeeded late": "waiting",
   Failed: "bad",
   ImagePullBackOff: "bad",
   Running: "busy",
@@ -31,8 +32,15 @@ export const icon = (name) =>
   svg("svg", { class: "icon", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
 
 /** The word for the state of a run. It is the `Status`, unless that alone would mislead. */
-export function statusOf({ Status: word, Reason: reason, Attempts: attempts, Stopping: isStopping = false }) {
+export function statusOf({
+  Status: word,
+  Reason: reason,
+  Attempts: attempts,
+  Stopping: isStopping = false,
+  SucceededLate: isLate = false,
+}) {
   if (isStopping) return "Stopping";
+  if (isLate) return "Succeeded late";
   if (word === "Failed" && reason === "Cancelled") return "Cancelled";
   if (word === "Deleted" && reason === "OutcomeUnknown") return "Unknown";
   if (word === "Pending" && attempts > 0) return reason === "Completed" ? "Finishing" : "Restarting";

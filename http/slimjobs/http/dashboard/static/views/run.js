@@ -18,7 +18,16 @@ import { definitionFacts } from "../parts/definition.js";
 import { areItemsRepaired, failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.js";
 import { OutputCard } from "../parts/output-card.js";
 import { parameterValues } from "../parts/parameters.js";
-import { hasStarted, isDelayed, isDismissed, ranFor, runStatus, sequelBadges, waitedFor } from "../parts/runs.js";
+import {
+  hasStarted,
+  isDelayed,
+  isDismissed,
+  latenessText,
+  ranFor,
+  runStatus,
+  sequelBadges,
+  waitedFor,
+} from "../parts/runs.js";
 import { eventSentence } from "../parts/sentences.js";
 import { usageFacts } from "../parts/usage.js";
 import {
@@ -168,6 +177,7 @@ function outcomeNotice(run) {
   const [failure, deletion] = [event("RunFailed"), event("RunDeleted")];
   return [
     failure && notice("failure", isOpenFailure(run) ? "bad" : "neutral", causeFirst(run, failure) ?? failure.Detail),
+    run.SucceededLate && notice("late", "waiting", `It succeeded ${latenessText(run)}.`),
     isDismissed(run) && dismissalNotice(run.Dismissal),
     run.Status === "ImagePullBackOff" && notice("image", "bad", event("ImageNotPulled")?.Detail ?? run.Reason),
     deletion &&
@@ -225,6 +235,7 @@ function runFacts(run) {
     ["Day", run.ScheduledDate && link(runsUrl({ job: run.Job, day: run.ScheduledDate }), run.ScheduledDate)],
     ["Triggered", at(run.InQueueTimestamp)],
     ["Due", at(run.NotBeforeTimestamp)],
+    ["Deadline", at(run.DoneByTimestamp)],
     [hasStarted(run) ? "Started" : "Got a slot", at(run.StartTimestamp)],
     ["Ended", at(run.FinishTimestamp)],
     ["Waited", waitedFor(run)],

@@ -24,7 +24,16 @@ from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.record import CHAIN_START, Event
-from slimjobs.eventlog.events.runs import CANCELLED, PodChosen, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
+from slimjobs.eventlog.events.runs import (
+    CANCELLED,
+    DueTime,
+    PodChosen,
+    RunDue,
+    RunEnqueued,
+    RunFailed,
+    RunId,
+    RunStopping,
+)
 from slimjobs.eventlog.events.schedules import FailureUnlisted, ScheduleId
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.definitions.chains import Chains
@@ -89,7 +98,7 @@ class Version(msgspec.Struct):
 @added(10, "is_requested")
 @added(11, "external", optional=True)
 @added(11, "work")
-@added(12, "first_admission")
+@added(12, "first_admission", "due_time")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -125,6 +134,7 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """See `Run`."""
     first_admission: int = 0
     """See `Run`."""
+    due_time: DueTime | None = None
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -143,7 +153,13 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
             requeues=self.requeues,
             debounce_until=self.debounce_until,
             external=self.external,
+            due_time=self.due_time,
         )
+
+    @property
+    def deadline(self) -> int | None:
+        """By when the run must have succeeded (Unix ms)."""
+        return None if self.due_time is None else self.due_time.deadline
 
     @property
     def is_delayed(self) -> bool:
@@ -318,6 +334,17 @@ class Run(msgspec.Struct, array_like=True):
         """See `RunEnqueued`."""
         enqueued = self.events[0].event
         return enqueued.external if type(enqueued) is RunEnqueued else None
+
+    @property
+    def due_time(self) -> DueTime | None:
+        """See `RunEnqueued`."""
+        enqueued = self.events[0].event
+        return enqueued.due_time if type(enqueued) is RunEnqueued else None
+
+    @property
+    def deadline(self) -> int | None:
+        """By when the run must have succeeded (Unix ms)."""
+        return None if self.due_time is None else self.due_time.deadline
 
     @property
     def group(self) -> RunId | None:

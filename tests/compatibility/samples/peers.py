@@ -115,6 +115,7 @@ from slimjobs.eventlog.events.queues import (
 )
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.roles import Grant, Role
+from slimjobs.eventlog.events.runs import DueTime
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, OpenFailure, Plan
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.raft.membership import encode_membership
@@ -280,6 +281,7 @@ REQUESTS = {
     "Trigger/concurrency-key": Trigger((RunRequest(RUN, "fib", Overrides(concurrency_key="acme")),), internal=True),
     "Trigger/first_id": Trigger((RunRequest(RUN, "fib", Overrides(first_id="succxwowdgtpbq2z")),), internal=True),
     "Trigger/is_newest": Trigger((RunRequest(RUN, "fib", Overrides(is_newest=True)),), internal=True),
+    "Trigger/due_time": Trigger((RunRequest(RUN, "fib", due_time=DueTime(1, "UTC", 3, 2)),), internal=True),
     "Trigger/own_time": Trigger((RunRequest(RUN, "fib", Overrides(own_time=True)),), internal=True),
     "Configure/alias": Configure({}, {"fib": (Plan("@daily", "UTC", alias="acme"),)}),
     "RunSchedule/day": RunSchedule("fib", SCHEDULE, RUN, True, instant=1, day="1970-01-01"),
@@ -513,6 +515,7 @@ VIEWS = {
     "RunDetail/stored": RunDetail(FAILED, "fib", "", "", Definition(store_output_days=3), (), ()),
     "Status/removed-pool": Status((), (), (PoolStatus("db", 5, 0, 0, None, (), (), removed=True),)),
     "RunDetail/catch-up": RunDetail(FAILED, "fib", "", "", Definition(catch_up_seconds=60), (), ()),
+    "RunDetail/done-by": RunDetail(FAILED, "fib", "", "", Definition(done_by="15m"), (), ()),
     "RunDetail/any-success": RunDetail(FAILED, "fib", "", "", Definition(any_success_counts=True), (), ()),
     "Measures/missing-times": Gauges(
         (DefinitionGauges("fib", TALLY, missing_times=5),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10

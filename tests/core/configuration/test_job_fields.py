@@ -58,6 +58,7 @@ SAMPLES = {
     "FinishesOnStop": True,
     "CatchUpSeconds": 604_800,
     "AnySuccessCounts": True,
+    "DoneBy": "06:00",
     "MaxPriority": 5,
     "MaxDelaySeconds": 60,
     "JobMetadata": {"labels": {"team": "confidential"}},

@@ -34,6 +34,7 @@ FOR_BOTH = {
     "AnySuccessCounts",
     "CatchUpSeconds",
     "Description",
+    "DoneBy",
     "Hook",
     "WorkingDirectory",
     *("Args", "DependsOn", "BackoffLimit", "Visibility", "NumberParallelJob", "TtlSecondsAfterFinished", "Notify"),

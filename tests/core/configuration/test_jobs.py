@@ -111,7 +111,7 @@ def test_definition_keys_are_case_insensitive() -> None:
       "pool": null, "numberparallelperkey": null, "requeue": null, "replacequeued": null,
       "expectsuccessseconds": null, "workingdirectory": null, "container": null, "groupof": null,
       "parameters": null, "description": null, "storeoutputdays": null, "hook": null, "catchupseconds": null,
-      "anysuccesscounts": null
+      "anysuccesscounts": null, "doneby": null
     }"""
     assert {key.casefold() for key in json.loads(body)} == set(DEFINITION_KEYS)
     assert definition(body) == definitions.Definition(

@@ -29,6 +29,8 @@ _AS_NEW_WORK = {
 
 _BY_ADMINISTRATOR = {"external": (None, "it depends on who asks for the new run, here an administrator")}
 
+_FROM_THE_JOURNAL = {"due_time": (None, "the journal adds that of its parent or group to the decided event")}
+
 RETRY_BY_ID = _AS_NEW_WORK | {
     **_BY_ADMINISTRATOR,
     "run": (RETRY, "a retry is a run of its own"),
@@ -37,6 +39,7 @@ RETRY_BY_ID = _AS_NEW_WORK | {
 }
 
 ITEM_OF_A_RETRIED_GROUP = _AS_NEW_WORK | {
+    **_FROM_THE_JOURNAL,
     **_BY_ADMINISTRATOR,
     "run": (ANY, "it is a run of its own"),
     "retry_of": (ANY, "it names the item's last try"),
@@ -46,6 +49,7 @@ ITEM_OF_A_RETRIED_GROUP = _AS_NEW_WORK | {
 }
 
 _AS_OTHER_JOB = {
+    **_FROM_THE_JOURNAL,
     "run": (ANY, "it is a run of its own"),
     "retry_of": (None, "it repeats no run"),
     "path": ("", "the parent's path is meant for another program"),

@@ -10,7 +10,7 @@ from slimjobs.eventlog.events.definitions import (
     Resources,
     RestartPolicy,
 )
-from slimjobs.eventlog.events.runs import RunEnqueued, RunId
+from slimjobs.eventlog.events.runs import DueTime, RunEnqueued, RunId
 
 START = 1_700_000_000_000
 """The time at which the log begins."""
@@ -55,6 +55,7 @@ ENQUEUED = RunEnqueued(
     group=GROUP,
     scheduled_date="2023-11-14",
     external=True,
+    due_time=DueTime(START - 60_000, "Europe/Paris", START + 840_000, START),
 )
 
 # `ENQUEUED` as users see it in `/events` and in the `LogEvents` of `GET /runs/ID`.
@@ -91,6 +92,7 @@ ENQUEUED_JSON = {
     "Group": GROUP_TEXT,
     "ScheduledDate": "2023-11-14",
     "External": True,
+    "DueTime": {"At": START - 60_000, "Zone": "Europe/Paris", "Deadline": START + 840_000, "RequestedAt": START},
 }
 
 # For each field, the key and the value that both `GET /job/NAME/ID` and `GET /runs/ID` show.
@@ -121,6 +123,7 @@ SHOWN = {
 # The fields that only the run's events show, with the reason.
 NOT_SHOWN = {
     "declared": "it only decides whether `$(VAR)` expands",
+    "due_time": "deadlines count from it",
     "debounce_until": "it only bounds the delay of a replacement",
     "owner": "it only decides who may use the run",
     "external": "it only decides who may use the run",

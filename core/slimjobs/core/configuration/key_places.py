@@ -28,7 +28,7 @@ KEYS_BY_PLACE: Final = {
         KeepSucceededOutputBytes StoreOutputDays KeepResult OnSuccess OnFailure AllowPublicParents Notify
         StartDeadlineSeconds StopSidecars MaxPriority MaxDelaySeconds JobMetadata PodFailurePolicy Pool
         NumberParallelPerKey Requeue ReplaceQueued ExpectSuccessSeconds CatchUpSeconds WorkingDirectory Container
-        GroupOf Description Hook FinishesOnStop AnySuccessCounts""",
+        GroupOf Description Hook FinishesOnStop AnySuccessCounts DoneBy""",
     _TRIGGER: _OF_RUNS,
     _SCHEDULE: f"{_OF_RUNS} Schedule TimeZone ConcurrencyPolicy StartingDeadlineSeconds NotAfter Alias",
     "an entry of 'Webhooks'": "Url UrlFile UrlVariable Secret SecretFile SecretVariable Format Faults OutputLines Job",
@@ -57,6 +57,7 @@ _ADVICE_BY_KEYS: Final = {
     "shell script run exec entrypoint": "write the program as the job's 'Command', and a script as [sh, -ec, SCRIPT]",
     "mailto email emails": "add an entry with an smtp:// URL to 'Webhooks', and name it in the job's 'Notify'",
     "interval every rate oncalendar": "write the times as a cron expression, in a schedule's 'Schedule'",
+    "sla dueby finishby": "to hear of work that is not done in time, give the job 'DoneBy'",
     "catchup backfill persistent": "to make up missed times, give the job 'CatchUpSeconds'",
     "concurrency maxinstances maxactiveruns parallelism singleton overlap": (
         "limit simultaneous runs with the job's 'NumberParallelJob', or a schedule's 'ConcurrencyPolicy'"

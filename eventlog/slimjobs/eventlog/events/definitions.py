@@ -187,7 +187,7 @@ class Hook(msgspec.Struct, frozen=True, array_like=True):
         "replace_queued expect_success_seconds working_directory container:json group_of keep_result "
         "keep_succeeded_output_bytes parameters "
         "pool number_parallel_per_key store_output_days description hook finishes_on_stop catch_up_seconds "
-        "any_success_counts"
+        "any_success_counts done_by"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -209,6 +209,7 @@ class Hook(msgspec.Struct, frozen=True, array_like=True):
 @added(5, "finishes_on_stop")
 @added(10, "catch_up_seconds")
 @added(11, "any_success_counts")
+@added(12, "done_by")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -262,6 +263,8 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     finishes_on_stop: bool = False
     catch_up_seconds: int | None = None
     any_success_counts: bool = False
+    done_by: str | None = None
+    """A time of day such as `06:00`, or a duration such as `15m`."""
 
 
 @event_part(

@@ -16,7 +16,7 @@ from typing import Final, NewType
 
 import msgspec
 
-from slimjobs.eventlog.events.declaration import event
+from slimjobs.eventlog.events.declaration import event, event_part
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.names import object_prefix
@@ -105,10 +105,25 @@ def job_object_name(job: str, run: RunId) -> str:
     return f"{object_prefix(job)}-slimfaas-job-{run_id_text(run)}"
 
 
+@event_part(archive="at zone deadline requested_at")
+@added(12)
+class DueTime(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """When a run's work was due, from which `DoneBy` counts. Times are Unix ms."""
+
+    at: int
+    """Its scheduled time, or else its trigger or `NotBefore`. Tries, retries, items and follow-ups keep it."""
+    zone: str
+    """The zone for a time of day: that of the schedule, or else the default zone."""
+    deadline: int | None = None
+    """The run's own deadline. Without one, the run only passes its due time on to later jobs."""
+    requested_at: int | None = None
+    """When a person has asked for a backfill or a repetition. Deadlines that had passed by then do not apply."""
+
+
 @event(
     "RunEnqueued",
     archive="run job version overrides path retry_of>RunRetried scheduled_at declared requeues debounce_until owner "
-    "group>GroupHasItem scheduled_date external",
+    "group>GroupHasItem scheduled_date external due_time",
 )
 @added(2, "retry_of", name="retrying a run")
 @added(2, "scheduled_at", "declared", optional=True)
@@ -117,6 +132,7 @@ def job_object_name(job: str, run: RunId) -> str:
 @added(3, "group")
 @added(5, "scheduled_date", optional=True)
 @added(11, "external", optional=True)
+@added(12, "due_time", optional=True)
 class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):
     """A trigger was accepted. `definition` is the number of the definition version that accepted it.
 
@@ -146,6 +162,13 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     None below event level 11. A private run has None instead of False: no external caller reaches it anyway, and the
     field takes 18 bytes in a queued run.
     """
+    due_time: DueTime | None = None
+    """Only if its job, or a job after it, has `DoneBy`."""
+
+    @property
+    def deadline(self) -> int | None:
+        """By when the run must have succeeded (Unix ms)."""
+        return None if self.due_time is None else self.due_time.deadline
 
 
 @event("GroupEnqueued", archive="run items")

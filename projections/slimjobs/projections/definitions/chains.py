@@ -32,15 +32,22 @@ _Neighbours = Mapping[str, Mapping[str, Link]]
 class Chains:
     """The links between some definitions. Each list has a job once, and the nearest jobs first."""
 
-    __slots__ = ("_children", "_parents")
+    __slots__ = ("_children", "_parents", "leading_to_deadline", "with_deadline")
 
     def __init__(self, definitions: Iterable[tuple[str, Definition]]) -> None:
         self._parents: dict[str, dict[str, Link]] = {}
         self._children: dict[str, dict[str, Link]] = {}
+        with_deadline = set[str]()
         for name, definition in definitions:
+            if definition.done_by is not None:
+                with_deadline.add(name)
             self._add(name, definition.group_of, Link.GROUP_OF)
             self._add(name, definition.on_success, Link.ON_SUCCESS)
             self._add(name, definition.on_failure, Link.ON_FAILURE)
+        self.with_deadline = sorted(with_deadline)
+        """The jobs that have `DoneBy`."""
+        self.leading_to_deadline = with_deadline.union(*map(self.before, with_deadline))
+        """Those, and the jobs before them."""
 
     def _add(self, parent: str, targets: Iterable[str], link: Link) -> None:
         for target in targets:

@@ -19,6 +19,7 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
     AttemptStarted,
+    DueTime,
     RunBound,
     RunDeleted,
     RunFailed,
@@ -74,7 +75,7 @@ class StoredEvent(msgspec.Struct, array_like=True, omit_defaults=True, gc=False)
 
 @added(10, "instead_of", optional=True)
 @added(11, "external", optional=True)
-@added(12, "own_time", optional=True)
+@added(12, "own_time", "due_time", optional=True)
 class StoredRun(msgspec.Struct, array_like=True, gc=False):
     """A run. `events` follow its `RunEnqueued`, whose record had the time `recorded_at`, `cause` and `actor`.
 
@@ -135,6 +136,13 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     """See `RunEnqueued`."""
     own_time: bool = False
     """See `Overrides`."""
+    due_time: DueTime | None = None
+    """See `RunEnqueued`."""
+
+    @property
+    def deadline(self) -> int | None:
+        """By when the run must have succeeded (Unix ms)."""
+        return None if self.due_time is None else self.due_time.deadline
 
     @property
     def index(self) -> int:

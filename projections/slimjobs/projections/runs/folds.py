@@ -75,6 +75,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         requeues=event.requeues,
         debounce_until=event.debounce_until,
         external=event.external,
+        due_time=event.due_time,
         work=identity.inherited_work(state, event),
         first_admission=identity.first_admission(state, event),
     )

@@ -50,6 +50,7 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
         owner=event.owner,
         external=event.external,
         own_time=event.overrides.own_time,
+        due_time=event.due_time,
         group=event.group,
         is_group=mapper.is_group(event.definition),
     )

@@ -434,5 +434,7 @@ EVENTS: tuple[Event, ...] = (
     schedules.ScheduleRetimed(SCHEDULE, AT, "fib", (schedules.LateDay(AT, AT - 60_000),), utc_offset=3600),
     schedules.ScheduleFired(SCHEDULE, AT, RUN, AT + 60_000, utc_offset=-28_800),
     schedules.ScheduleSkipped(SCHEDULE, AT, AT, 1, schedules.SkipReason.DEADLINE, AT + 60_000, utc_offset=3600),
+    cluster.DefinitionDeclared(17, "fib", Source.CONFIGURATION, Definition(done_by="06:00")),
+    runs.RunEnqueued(RUN, "fib", 17, due_time=runs.DueTime(AT, "Europe/Paris", AT + 900_000, AT + 60_000)),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

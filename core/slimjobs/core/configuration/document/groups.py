@@ -19,6 +19,7 @@ GROUP_KEYS: Final = frozenset(
         "ConcurrencyKey",
         "DependsOn",
         "Description",
+        "DoneBy",
         "ExpectSuccessSeconds",
         "GroupOf",
         "Hook",

@@ -39,6 +39,7 @@ from slimjobs.eventlog.events.definitions import (
 )
 from slimjobs.eventlog.events.names import lower_case
 lazy from slimjobs.core.configuration.fields.container_options import read_container
+lazy from slimjobs.core.configuration.fields.done_by import read_done_by
 lazy from slimjobs.core.configuration.fields.hooks import read_hook
 
 MAX_IMAGE_CHARACTERS: Final = 1024
@@ -123,9 +124,13 @@ def _read_pod_template(location: JsonLocation) -> bytes | None:
     return None if template is None else msgspec.json.encode(template, order="sorted")
 
 
-# The table of fields names these two wrappers. Naming the readers themselves would import their modules.
+# The table of fields names these wrappers. Naming the readers themselves would import their modules.
 def _read_container(location: JsonLocation) -> bytes | None:
     return read_container(location)
+
+
+def _read_done_by(location: JsonLocation) -> str | None:
+    return read_done_by(location)
 
 
 def _read_hook(location: JsonLocation) -> Hook:
@@ -245,6 +250,7 @@ JOB_FIELDS: Final = (
     JobField("Requeue", _read_requeue, "SlimFaas/Requeue"),
     JobField("ReplaceQueued", readers.read_boolean, "SlimFaas/ReplaceQueued"),
     JobField("ExpectSuccessSeconds", readers.IntegerReader(1), "SlimFaas/ExpectSuccessSeconds"),
+    JobField("DoneBy", _read_done_by, "SlimFaas/DoneBy"),
     JobField("CatchUpSeconds", readers.IntegerReader(1), "SlimFaas/CatchUpSeconds"),
     JobField("AnySuccessCounts", readers.read_boolean, "SlimFaas/AnySuccessCounts"),
     JobField("WorkingDirectory", readers.matching_string("/.*", "an absolute path"), redact=lambda _: None),

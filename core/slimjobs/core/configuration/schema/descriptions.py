@@ -55,6 +55,10 @@ JOB_KEYS_BY_TOPIC: Final = {
             "Whether a success gives up the job's earlier triggered failures, whatever their input. For deployments, "
             "not for payments."
         ),
+        "DoneBy": (
+            "The deadline of the job's work: a time of day such as `06:00`, or a duration such as `15m`. Both count "
+            "from when the work was due."
+        ),
         "ExpectSuccessSeconds": "The job is late when no run has succeeded for this long.",
         "TtlSecondsAfterFinished": (
             "How long after its end a run expires. Its pod is then removed, and only the history lists it. A run "

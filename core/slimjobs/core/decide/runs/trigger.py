@@ -421,6 +421,7 @@ def _enqueue_in_order(
                 owner=requested.owner,
                 group=group,
                 external=recorded_external(version, is_external=is_external),
+                due_time=requested.due_time,
             )
         )
         if (not_before := requested.overrides.not_before) is not None and not_before <= wall_ms:

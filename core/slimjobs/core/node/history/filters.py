@@ -22,8 +22,6 @@ MAX_TIME_MS: Final = 253_402_300_799_999  # the end of the year 9999
 _ISO: Final = re.compile(
     r"(\d{4}-\d\d-\d\d)(?:[T ](\d\d(?::\d\d(?::\d\d(?:[.,]\d{1,9})?)?)?)(Z|[-+ ]\d\d(?::?\d\d)?)?)?", re.A
 )
-_DURATION: Final = re.compile(r"(?:(\d{1,6})w)?(?:(\d{1,6})d)?(?:(\d{1,6})h)?(?:(\d{1,8})m)?(?:(\d{1,10})s)?", re.A)
-_UNIT_SECONDS: Final = (604_800, 86_400, 3600, 60, 1)
 _STATUSES: Final = {status.lower(): status for status in HistoryStatus}
 
 
@@ -49,13 +47,6 @@ def parse_day(text: str) -> str | None:
         return text if date.fromisoformat(text).isoformat() == text else None
     except ValueError:
         return None
-
-
-def parse_duration(text: str) -> int | None:
-    """A positive duration in ms, from one of the `DURATION_FORMS`."""
-    found = _DURATION.fullmatch(f"{text}s" if text.isdigit() else text)
-    seconds = found and sum(int(count) * unit for count, unit in zip(found.groups("0"), _UNIT_SECONDS, strict=True))
-    return seconds * 1000 if seconds else None
 
 
 def parse_statuses(text: str) -> tuple[HistoryStatus, ...] | None:

@@ -13,6 +13,7 @@ import msgspec
 
 from slimjobs.core.decide.access import missing_right
 from slimjobs.core.decide.errors import Forbidden, UnknownRun
+from slimjobs.core.durations import parse_duration
 from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history import filters, rendering
 from slimjobs.core.node.history.api import HistoryQueries
@@ -138,7 +139,7 @@ STEP: Final[parameters.Parameter[int]] = parameters.Parameter(
     schema={"type": "string", "format": "duration", "default": "1h"},
     example="1d",
     description="Length of a step, such as `5m`, `1h` or `1d`, or in seconds; at most 366 days.",
-    parse=lambda text: ms if (ms := filters.parse_duration(text)) is not None and ms <= MAX_STEP_MS else None,
+    parse=lambda text: ms if (ms := parse_duration(text)) is not None and ms <= MAX_STEP_MS else None,
     default=HOUR_MS,
     expected=f"{filters.DURATION_FORMS}, from 1s to 366d",
 )

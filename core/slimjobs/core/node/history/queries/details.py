@@ -163,6 +163,7 @@ def _events(
         debounce_until=row.debounce_until,
         owner=row.owner,
         external=row.external,
+        due_time=row.due_time,
     )
     position = 0 if row.is_from_snapshot else row.seq % (1 << POSITION_BITS)
     events = HistoryRunEvent(row.index, position, row.recorded_at, row.cause, enqueued, row.actor), *row.later_events()

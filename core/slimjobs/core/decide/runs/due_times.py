@@ -1,0 +1,113 @@
+"""Says when a new run's work was due, and by when it must be done (`DoneBy`). The journal adds that to its event.
+
+Take `import`, which is scheduled for 02:00 in Paris, and its follow-up `report` with `DoneBy: "06:00"`:
+
+    02:00  the import is enqueued      due at 02:00 in Paris. It has no deadline, but must pass its due time on
+    02:10  it fails, and is requeued   the try keeps the due time
+    03:00  the report is enqueued      due at 02:00 in Paris, with the deadline 06:00
+
+Other runs get no `DueTime`, and so take no more memory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import time, timedelta
+from functools import lru_cache
+from itertools import count
+
+from msgspec.structs import replace
+
+from slimjobs.core.configuration.cron.grammar import parse_cron
+from slimjobs.core.configuration.cron.instants import Timetable, utc_offset_at
+from slimjobs.core.configuration.cron.zones import is_time_zone
+from slimjobs.core.configuration.fields.done_by import duration_ms, time_of_day
+from slimjobs.eventlog.events.causes import SCHEDULE_PREFIX
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import DueTime, FollowUpEnqueued, RunEnqueued, RunId
+from slimjobs.eventlog.events.schedules import ScheduleFired, ScheduleMadeUp
+from slimjobs.eventlog.utc import utc_datetime
+from slimjobs.projections.state import State
+
+
+def deadline_of(done_by: str, due: DueTime) -> int | None:
+    """By when work with this due time must be done (Unix ms). None if a person has requested it only after that."""
+    deadline = _deadline(done_by, due.at, due.zone)
+    return None if deadline is None or deadline <= (due.requested_at or 0) else deadline
+
+
+@lru_cache(64)  # thousands of schedules may share a time
+def _deadline(done_by: str, due_at: int, zone: str) -> int | None:
+    duration = duration_ms(done_by)
+    if duration is not None:
+        return due_at + duration
+    if not is_time_zone(zone):  # this node fires no schedule of that zone either, and reports that
+        return None
+    daily = _daily(time_of_day(done_by), zone)
+    day = utc_datetime(due_at + 1000 * utc_offset_at(zone, due_at)).date()
+    instants = (daily.instant_on(day + timedelta(days)) for days in count())
+    return next(each for each in instants if each is not None and each > due_at)
+
+
+@lru_cache(64)
+def _daily(at: time, zone: str) -> Timetable:
+    """A deadline comes when a daily schedule would fire, also on a night on which the clocks change."""
+    return Timetable(parse_cron(f"{at.minute} {at.hour} * * *"), zone)
+
+
+def with_due_times(state: State, events: Sequence[Event], cause: str, at: int, default_zone: str) -> Iterator[Event]:
+    """Gives a `DueTime` to each run that these events enqueue, if its job or a job after it has `DoneBy`."""
+    origins = _Origins(state, events, cause, at, default_zone)
+    for event in events:
+        if type(event) is RunEnqueued and not event.requeues:  # a try is a copy of the run before it
+            yield replace(event, due_time=origins.due_time_of(event))
+        else:
+            yield event
+
+
+class _Origins:
+    """What the events of one decision say about where their runs come from."""
+
+    def __init__(self, state: State, events: Sequence[Event], cause: str, at: int, default_zone: str) -> None:
+        self._state = state
+        self._at = at
+        self._is_by_schedule = cause.startswith(SCHEDULE_PREFIX)
+        self._default_zone = default_zone
+        self._jobs = state.chains().leading_to_deadline
+        self._of_schedules = {each.run: each for each in events if isinstance(each, ScheduleFired | ScheduleMadeUp)}
+        self._parents = {each.follow_up: each.run for each in events if type(each) is FollowUpEnqueued}
+        self._of_groups: dict[RunId, DueTime | None] = {}
+
+    def due_time_of(self, run: RunEnqueued) -> DueTime | None:
+        """Ask for a group before its items."""
+        version = self._state.versions[run.definition]
+        if run.external or version.name not in self._jobs:
+            return None
+        due = self._origin(run)
+        if version.definition.group_of:
+            self._of_groups[run.run] = due
+        if due is None:
+            return None
+        done_by = version.definition.done_by
+        return replace(due, deadline=None if done_by is None else deadline_of(done_by, due))
+
+    def _origin(self, run: RunEnqueued) -> DueTime | None:
+        """None if the work was accepted before its chain had a deadline."""
+        not_before = run.overrides.not_before or 0
+        if run.group is not None:
+            of_group = self._of_groups.get(run.group)
+            return of_group and replace(of_group, at=max(of_group.at, not_before))
+        if run.run in self._parents:
+            return self._state.active[self._parents[run.run]].due_time
+        if run.run in self._of_schedules:
+            return self._of_schedule(self._of_schedules[run.run])
+        if run.due_time is not None:  # that of the run which it repeats
+            return replace(run.due_time, requested_at=self._at)
+        if run.retry_of is not None or run.scheduled_at is not None:
+            return None
+        return DueTime(max(self._at, not_before), self._default_zone)
+
+    def _of_schedule(self, event: ScheduleFired | ScheduleMadeUp) -> DueTime:
+        zone = self._state.schedules.by_id[event.schedule].plan_of(event.instant).time_zone
+        is_requested = isinstance(event, ScheduleMadeUp) and not self._is_by_schedule
+        return DueTime(event.instant, zone, requested_at=self._at if is_requested else None)

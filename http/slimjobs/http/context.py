@@ -175,6 +175,9 @@ class RequestContext(msgspec.Struct, frozen=True):
     def rights(self) -> Rights:
         return self.caller.rights
 
+    def with_rights(self, rights: Rights) -> RequestContext:
+        return msgspec.structs.replace(self, caller=msgspec.structs.replace(self.caller, rights=rights))
+
     def as_decided[C: Command](self, command: C) -> C:
         """A command that was built with `rights`, as the leader must get it. See `Caller.command_rights`."""
         if self.caller.commands_as_admin and isinstance(command, CarriesRights):

@@ -15,6 +15,7 @@ RIGHTS = {
     "support": "read deploy-*",
     "ci": "trigger deploy-*",
     "ops": "operate deploy-*",
+    "team": "operate deploy-* read *",
     "vault": "backup",
     "root": "",
 }
@@ -61,6 +62,25 @@ def test_read_sees_its_jobs_and_has_no_actions(page, served, failed):
         expect(actions(page).or_(page.get_by_role("checkbox", name="Select"))).to_have_count(0)
     expect(page.get_by_role("log")).to_contain_text("broken")
     expect(page.get_by_role("banner").get_by_text("read", exact=True)).to_be_visible()
+
+
+def test_second_clause_shows_other_jobs_without_actions(page, served, failed):
+    keep_signed_in(page, TOKENS["team"])
+    visit(page, served.url)
+    expect(page.get_by_role("button", name="Trigger deploy-web")).to_be_visible()
+    expect(card(page, "Jobs")).to_contain_text("payroll")
+    expect(page.get_by_role("button", name="payroll")).to_have_count(0)
+    visit(page, f"{served.url}/#runs")
+    expect(page.get_by_role("checkbox", name=f"Select {failed}")).to_be_visible()
+    row = page.get_by_role("row").filter(has_text="payroll")
+    expect(row.get_by_role("checkbox")).to_have_count(0)
+    other = row.get_by_role("link").last.get_attribute("href")
+    for view in ("#/payroll", other, "#schedules?job=payroll"):
+        visit(page, f"{served.url}/{view}")
+        expect(page.get_by_role("main")).to_contain_text("payroll")
+        expect(actions(page)).to_have_count(0)
+    visit(page, f"{served.url}/#/deploy-web/{failed}")
+    expect(page.get_by_role("button", name="Retry")).to_be_visible()
 
 
 def test_trigger_starts_and_cancels_its_own_run(page, served, failed):

@@ -23,6 +23,8 @@ RIGHTS = {
     "admin": "",
     "other_trigger": "trigger deploy-*",
     "operate_all": "operate",
+    "operate_and_read": "operate deploy-* smoke read *",
+    "trigger_and_read": "trigger deploy-* read payroll",
 }
 
 

@@ -160,11 +160,21 @@ def restriction_of(caller: Row) -> str:
         return "only public jobs were searched, because the token was refused"
     if _sees_only_public_jobs(caller):
         return f"only public jobs were searched; for the others, {sign_in_advice()}"
-    if caller.get("Role") == "trigger":
+    if sees_only_own_runs(caller):
         return "the role trigger sees only its own runs"
-    if patterns := caller.get("Jobs"):
+    if patterns := readable_patterns(caller):
         return f"only the jobs of this caller's role were searched: {' '.join(patterns)}"
     return ""
+
+
+def sees_only_own_runs(caller: Row) -> bool:
+    return caller.get("Role") == "trigger" and "Reads" not in caller
+
+
+def readable_patterns(caller: Row) -> list[str]:
+    """The patterns that limit which jobs a caller with a role sees. Empty if it sees all."""
+    patterns: list[str] = caller.get("Reads", caller.get("Jobs", []))
+    return [] if "*" in patterns else patterns
 
 
 def is_admin(caller: Row) -> bool:

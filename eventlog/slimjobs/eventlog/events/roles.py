@@ -94,6 +94,11 @@ class Rights(msgspec.Struct, frozen=True, gc=False):
     is_admin: bool
     grant: Grant | None
     """None for an administrator and for an external caller."""
+    other: Grant | None = None
+    """If the caller's line has two clauses, as in `operate billing-* read *`, the one that does not decide its request.
+
+    Only `grant` is sent to other nodes, so a command never carries the wider right to read.
+    """
 
     @property
     def has_role(self) -> bool:
@@ -120,6 +125,13 @@ class Rights(msgspec.Struct, frozen=True, gc=False):
     def covers(self, job: str) -> bool:
         """Whether it has a role for this job."""
         return self.is_admin or (self.grant is not None and self.grant.covers(job))
+
+    def allows(self, right: Right, job: str) -> bool:
+        """Whether either clause gives this right to the job."""
+        return self.is_admin or any(each.allows(right, job) for each in (self.grant, self.other) if each is not None)
+
+    def by_other_clause(self) -> Rights:
+        return Rights(self.is_admin, self.other, self.grant)
 
     def as_fields(self) -> RightsFields:
         """Keyword arguments for a command or query that `CarriesRights`."""

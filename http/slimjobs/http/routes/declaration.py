@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Container, Mapping
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -11,7 +12,8 @@ from slimjobs.core.decide import errors
 from slimjobs.core.decide.access import missing_right
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
-from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Right
+from slimjobs.eventlog.events.roles import EXTERNAL, Right
+from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
 from slimjobs.http.etags import unless_current, with_etag
 from slimjobs.http.middleware.caller import Caller
@@ -22,8 +24,9 @@ from slimjobs.http.problems import history_problem, refusal_response, revoked, w
 from slimjobs.http.reads.sharing import Read
 from slimjobs.http.responses import JSON, NDJSON, NOT_MODIFIED, HttpResponse, StreamingResponse
 from slimjobs.http.routes.bodies import Body
-from slimjobs.http.routes.parameters import IF_NONE_MATCH, JOB, STALE, Parameter, RawRequest, RouteArguments
+from slimjobs.http.routes.parameters import IF_NONE_MATCH, JOB, RUN, STALE, Parameter, RawRequest, RouteArguments
 from slimjobs.http.server.budgets import handling_bytes
+lazy from slimjobs.http.routes.clauses import respond_by_clause
 
 JSON_TYPE: Final = JSON.decode()
 NDJSON_TYPE: Final = NDJSON.decode()
@@ -133,10 +136,12 @@ class Route(msgspec.Struct, frozen=True):
         caller = context.caller
         if api.is_revoked(caller):  # its body may have taken a while
             return revoked(context.path)
-        if caller.rights.grant is not None:
-            response = await self._respond_to_role(api, context, request, caller.rights.grant)
+        if caller.rights.other is None:
+            response = await self._respond_to_role(api, context, request)
         else:
-            response = await self._respond(api, context, request)
+            respond = partial(self._respond_to_role, api, request=request)
+            run = parse_run_id(request.path_values["id"]) if RUN in self.parameters else None
+            response = await respond_by_clause(api, context, self.right, run, respond)
         by_parameters = [each.logged_as for each in self.parameters if each.logged_as and each.texts_in(request)]
         for read in (self.logged_as, *by_parameters):
             if read is not None and read.is_in(response, request.query):
@@ -144,8 +149,11 @@ class Route(msgspec.Struct, frozen=True):
         return with_reason(response, caller.advice) if caller.advice else response
 
     async def _respond_to_role(
-        self, api: ApiContext, context: RequestContext, request: RawRequest, grant: Grant
+        self, api: ApiContext, context: RequestContext, request: RawRequest
     ) -> HttpResponse | StreamingResponse:
+        grant = context.rights.grant
+        if grant is None:
+            return await self._respond(api, context, request)
         job = job_name(request.path_values["name"]) if JOB in self.parameters else None
         if grant.has(self.right) and (job is None or grant.covers(job)):
             return await self._respond(api, msgspec.structs.replace(context, right=self.right), request)
@@ -156,8 +164,7 @@ class Route(msgspec.Struct, frozen=True):
             return refusal_response(refusal, context.path)
         # A caller could leave out its token, but it cannot leave out its address. So a role that comes with the
         # address must not take away what any external caller may do.
-        external = msgspec.structs.replace(context, caller=msgspec.structs.replace(context.caller, rights=EXTERNAL))
-        return with_reason(await self._respond(api, external, request), refusal.detail)
+        return with_reason(await self._respond(api, context.with_rights(EXTERNAL), request), refusal.detail)
 
     async def _respond(
         self, api: ApiContext, context: RequestContext, request: RawRequest

@@ -219,3 +219,44 @@ async def test_reload_logs_each_change_of_access(file, mock_clock, nursery, befo
     keys = ("event", "kind", "name", "before", "after", "added", "removed", "tokens", "follows")
     assert [tuple(each[key] for key in keys if key in each) for each in messages[1:]] == expected
     assert messages[0]["changes"] == len(expected)
+
+
+@pytest.mark.parametrize(
+    ("words", "jobs", "readable"),
+    [
+        ("operate billing-* read *", ("billing-*",), ()),
+        ("operate billing-* READ data-* billing-*", ("billing-*",), ("billing-*", "data-*")),
+        ("operate * read data-*", (), ()),
+        ("trigger deploy read report", ("deploy",), ("report",)),
+        ("read a read b", ("a",), ("a", "b")),
+        ("operate a read b read c", ("a",), ("a", "b", "read", "c")),
+        ("operate a read b operate c", ("a",), ("a", "b", "operate", "c")),
+        ("operate read a read b", ("read", "a"), ("read", "a", "b")),
+        ("operate read billing-*", ("read", "billing-*"), None),
+        ("operate a read", ("a", "read"), None),
+        ("operate a backup b", ("a", "backup", "b"), None),
+        ("read a operate b", ("a", "operate", "b"), None),
+    ],
+)
+def test_only_read_between_two_patterns_begins_a_second_clause(file, words, jobs, readable):
+    file.write_text(f"bob:{FIRST} {words}")
+    tokens = AccessTokens(file)
+    rights = tokens.find(FIRST.encode()).rights
+    assert tokens.problems == ()
+    assert rights.grant == Grant(Role(words.split()[0]), "bob", jobs)
+    assert rights.other == (None if readable is None else Grant(Role.READ, "bob", readable))
+
+
+async def test_change_of_the_second_clause_is_logged_and_ends_streams(file, mock_clock):
+    file.write_text(f"bob:{FIRST} operate a read *")
+    with capture_logs() as messages:
+        tokens = AccessTokens(file)
+        credential = tokens.find(FIRST.encode())
+        file.write_text(f"bob:{FIRST} operate a read b")
+        mock_clock.rate = 100
+        async with trio.open_nursery() as nursery:
+            await tokens.reload_forever(lambda _: nursery.cancel_scope.cancel())
+    [change] = [each for each in messages if each["event"] == "role changed"]
+    assert (change["before"], change["after"]) == ("operate a read *", "operate a read b")
+    assert tokens.is_revoked(credential)
+    assert not [each for each in messages if each["log_level"] == "warning"]

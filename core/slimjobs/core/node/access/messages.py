@@ -22,6 +22,8 @@ def role_messages(file: TokenFile) -> Iterator[MessageFields]:
     """One for each name and role. Users and groups keep their order, since the first match gives the role."""
     for line, count in Counter(_lines_in_force(file)).items():
         fields = _named((line.kind, line.name), role=str(line.role), jobs=list(line.jobs) or ["*"])
+        if line.reads:
+            fields["reads"] = list(line.reads)
         if line.kind is LineKind.TOKEN:
             fields["tokens"] = count
         yield fields
@@ -63,7 +65,7 @@ def _lines_in_force(file: TokenFile) -> Iterator[RoleLine]:
 def _roles_by_name(file: TokenFile) -> dict[_Name, str]:
     roles = defaultdict(set)
     for line in _lines_in_force(file):
-        roles[line.kind, line.name].add(" ".join((str(line.role), *line.jobs)))
+        roles[line.kind, line.name].add(line.text)
     return {name: "; ".join(sorted(texts)) for name, texts in roles.items()}
 
 

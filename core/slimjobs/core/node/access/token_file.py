@@ -5,6 +5,9 @@
     group NAME ROLE [JOB ...]       a group of such users
     proxy TOKEN                     the token by which that proxy proves itself
 
+The jobs may be followed by a second clause, `read JOB ...`, as in `operate billing-* read *`. Anywhere else among the
+jobs, the name of a role is the name of a job.
+
 An invalid line must not widen anybody's rights. If it looks like a role or jobs that have slipped from the line above,
 that line is disabled too. An invalid line for a user or group still matches its name, but gives no role.
 
@@ -52,6 +55,13 @@ class RoleLine(NamedTuple):
     name: str
     role: Role | None  # None if the line is invalid
     jobs: tuple[str, ...] = ()  # empty for all jobs
+    reads: tuple[str, ...] = ()  # the patterns of the second clause, if it has one
+
+    @property
+    def text(self) -> str:
+        """The role and its patterns, as in the file."""
+        words = (*(self.jobs or ("*",)), Role.READ, *self.reads) if self.reads else self.jobs
+        return " ".join((str(self.role), *words))
 
 
 class TokenFile:
@@ -85,15 +95,27 @@ class TokenFile:
         if line.kind is LineKind.PROXY:
             self.proxy_tokens.add(digest)
             return
-        role, *patterns = line.words or [b"admin"]
-        if second := next((_ROLES[each] for each in patterns if each in _ROLES), None):
-            self.warnings[line.number] = f"a line has one role, so '{second}' after it is the name of a job"
-        jobs = () if b"*" in patterns else tuple(each.decode() for each in patterns)
-        accepted = RoleLine(line.kind, line.name.decode(), _ROLES[role], jobs)
+        role, *words = line.words or [b"admin"]
+        patterns, reads = _clauses([each.decode() for each in words])
+        if misplaced := next((each for each in (*patterns, *reads) if each in Role), None):
+            self.warnings[line.number] = (
+                f"'{misplaced}' is the name of a job here; a second clause has the form 'ROLE JOB ... read JOB ...'"
+            )
+        jobs = () if "*" in patterns else tuple(patterns)
+        accepted = RoleLine(line.kind, line.name.decode(), _ROLES[role], jobs, tuple(reads))
         if line.kind is LineKind.TOKEN:
             self.tokens[digest] = accepted
         else:
             self.users_and_groups.append(accepted)
+
+
+# In `operate read billing-*`, a second clause would leave the first without patterns, and so give it all jobs.
+def _clauses(words: list[str]) -> tuple[list[str], list[str]]:
+    """The patterns of the role, and those after a `read` that has a pattern on either side."""
+    if Role.READ not in words[1:-1]:
+        return words, []
+    at = words.index(Role.READ, 1)
+    return words[:at], words[at + 1 :]
 
 
 # A comma separates groups. In a user's name, it shows that the proxy added its header to one from the client.

@@ -17,7 +17,7 @@ import trio
 from slimjobs.core.node.access.messages import NO_ROLE, MessageFields, change_messages, role_messages
 from slimjobs.core.node.access.token_file import MIN_CHARACTERS, LineKind, RoleLine, TokenFile, proxy_name
 from slimjobs.core.text_files import TextFileError, read_text_file
-from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, USER_OWNER, Grant, Rights, Role
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, USER_OWNER, Grant, Right, Rights, Role
 from slimjobs.eventlog.plural import plural
 
 SETTING: Final = "SlimFaas__AccessTokenFile"
@@ -95,7 +95,7 @@ class AccessTokens:
         """
         found = self._user(self._digest(proxy_token), proxy_name(user) or "", groups)
         if found is not None and found.name:
-            self._track_role(found)
+            self._track_role(found.name, groups)
         return found
 
     def is_revoked(self, credential: Credential) -> bool:
@@ -143,22 +143,27 @@ class AccessTokens:
     def _user(self, digest: bytes, name: str, groups: bytes) -> Credential | None:
         if digest not in self._lines.proxy_tokens:
             return None
-        member_of = {proxy_name(each.strip()) for each in groups.split(b",")}
         owner = USER_OWNER.format(name)
+        line = self._line_of_user(name, groups)
+        return Credential(name, owner, EXTERNAL if line is None else _rights(line, owner), digest, groups)
+
+    def _line_of_user(self, name: str, groups: bytes) -> RoleLine | None:
+        member_of = {proxy_name(each.strip()) for each in groups.split(b",")}
         for line in self._lines.users_and_groups if name else ():
             if line.name == name if line.kind is LineKind.USER else line.name in member_of:
-                return Credential(name, owner, _rights(line, owner), digest, groups)
-        return Credential(name, owner, EXTERNAL, digest, groups)
+                return line
+        return None
 
-    def _track_role(self, user: Credential) -> None:
+    def _track_role(self, name: str, groups: bytes) -> None:
         """Log if the user's role has changed since their last request.
 
         A reload cannot log every such change, since joining a group changes the role without changing the file.
         """
-        role = _role_text(user.rights)
-        if (before := self._user_roles.pop(user.name, role)) != role:
-            _log.info("role changed", kind=LineKind.USER.value, name=user.name, before=before, after=role)
-        self._user_roles[user.name] = role
+        line = self._line_of_user(name, groups)
+        role = NO_ROLE if line is None or line.role is None else line.text
+        if (before := self._user_roles.pop(name, role)) != role:
+            _log.info("role changed", kind=LineKind.USER.value, name=name, before=before, after=role)
+        self._user_roles[name] = role
         if len(self._user_roles) > MAX_REMEMBERED_USERS:
             del self._user_roles[next(iter(self._user_roles))]
 
@@ -198,8 +203,11 @@ class AccessTokens:
 def _rights(line: RoleLine, owner: str) -> Rights:
     if line.role is None:
         return EXTERNAL
-    return ADMINISTRATOR if line.role is Role.ADMIN else Rights(False, Grant(line.role, owner, line.jobs))
-
-
-def _role_text(rights: Rights) -> str:
-    return " ".join((rights.role or NO_ROLE, *(rights.grant.jobs if rights.grant else ())))
+    if line.role is Role.ADMIN:
+        return ADMINISTRATOR
+    first = Grant(line.role, owner, line.jobs)
+    if not line.reads:
+        return Rights(False, first)
+    readable = (*(first.jobs or ("*",)), *line.reads) if first.has(Right.READ) else line.reads
+    reading = Grant(Role.READ, owner, () if "*" in readable else tuple(dict.fromkeys(readable)))
+    return Rights(False, first, reading)

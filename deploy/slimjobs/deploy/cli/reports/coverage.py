@@ -11,7 +11,14 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from slimjobs.deploy.cli.arguments.filters import NO_END, HistoryFilter
-from slimjobs.deploy.cli.client import Row, hidden_jobs_error, is_admin, restriction_of
+from slimjobs.deploy.cli.client import (
+    Row,
+    hidden_jobs_error,
+    is_admin,
+    readable_patterns,
+    restriction_of,
+    sees_only_own_runs,
+)
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
 lazy from slimjobs.deploy.cli.reports.lost_runs import judge_lost_periods
@@ -179,7 +186,9 @@ def _role_notes(viewer: Row | None, request: ListRequest, count: int) -> Iterato
         return
     where = request.where
     # A request that names a job outside the caller's role is refused.
-    sees_named_job = where.job is not None and viewer.get("Role") in ("read", "operate")
+    sees_named_job = (
+        where.job is not None and viewer.get("Role") not in (None, "backup") and not sees_only_own_runs(viewer)
+    )
     is_error = where.job is None and hidden_jobs_error(viewer)
     if (restriction := restriction_of(viewer)) and not (is_error or (count and sees_named_job)):
         yield restriction
@@ -196,9 +205,10 @@ def _describe_view(viewer: Row | None, listing: Listing) -> str:
         return "all jobs"
     if not viewer["Internal"] or viewer["Role"] == "backup":  # with that role, an address counts as external here
         return "only public jobs"
-    if viewer["Role"] == "trigger":
+    if sees_only_own_runs(viewer):
         return "only its own runs" if listing == "runs" else "only public jobs"
-    return f"only the jobs {' '.join(viewer['Jobs'])}" if viewer["Jobs"] else "all jobs"
+    patterns = readable_patterns(viewer)
+    return f"only the jobs {' '.join(patterns)}" if patterns else "all jobs"
 
 
 def _without(missing: Sequence[tuple[int, int]], first: int, last: int) -> list[tuple[int, int]]:

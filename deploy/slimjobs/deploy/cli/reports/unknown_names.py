@@ -11,7 +11,7 @@ from functools import partial
 
 from slimjobs.client import Client, ClientError
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
-from slimjobs.deploy.cli.client import restriction_of
+from slimjobs.deploy.cli.client import restriction_of, sees_only_own_runs
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -54,7 +54,7 @@ def unknown_schedule_note(source: HistorySource, where: HistoryFilter) -> str:
 
 def _is_unknown(source: HistorySource, is_known: Callable[[], bool]) -> bool:
     viewer = source.viewer()
-    if viewer is not None and viewer.get("Role") == "trigger":
+    if viewer is not None and sees_only_own_runs(viewer):
         return False  # it may not see schedules and changes, and the node would log a refused request
     try:
         return not is_known()

@@ -19,7 +19,7 @@ from slimjobs.core.node.history.work_status import FoundWork, WorkStatusJson
 from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.core.ports.output import OutputQuery
 from slimjobs.eventlog.events.roles import Right, Rights
-from slimjobs.eventlog.events.runs import RunId, parse_run_id
+from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.progress.reader import running_output
 from slimjobs.http.progress.reports import NO_REPORT, group_report
@@ -129,18 +129,31 @@ async def list_work_statuses(
     if not arguments[IDS]:
         raise parameters.bad_request(f"the parameter 'id' is required: {IDS.expected}")
     stale = arguments[parameters.STALE]
-    found = await _read_after_wait(api, context, arguments[IDS], arguments[WAIT_FOR_ONE], stale=stale)
+    found = await _read_after_wait(api, context, arguments[IDS], arguments[WAIT_FOR_ONE], stale=stale, both=True)
     statuses = [_with_position(api, work) for work in found.value]
     return json_response(200, statuses, found.index, start_headers(found.start))
 
 
+async def _read_work(
+    api: ApiContext, context: RequestContext, ids: Sequence[RunId], *, stale: bool, both: bool
+) -> HistoryResult[list[FoundWork]]:
+    """The work of these ids. `both` asks both clauses of a role such as `trigger deploy read report`."""
+    found = await api.read_history(context, lambda queries: queries.work_statuses(ids), stale=stale)
+    if both and context.rights.other is not None and len(found.value) < len(ids):
+        other = context.with_rights(context.rights.by_other_clause())
+        more = await api.read_history(other, lambda queries: queries.work_statuses(ids), stale=stale)
+        by_id = {work.status.id: work for work in (*more.value, *found.value)}
+        found.value[:] = [by_id[text] for text in map(run_id_text, ids) if text in by_id]
+    return found
+
+
 async def _read_after_wait(
-    api: ApiContext, context: RequestContext, ids: Sequence[RunId], seconds: float, *, stale: bool
+    api: ApiContext, context: RequestContext, ids: Sequence[RunId], seconds: float, *, stale: bool, both: bool = False
 ) -> HistoryResult[list[FoundWork]]:
     """The work of these ids, once one has ended or is missing, the time is up, or the node stops."""
     while True:
         try:
-            found = await api.read_history(context, lambda queries: queries.work_statuses(ids), stale=stale)
+            found = await _read_work(api, context, ids, stale=stale, both=both)
         except HistoryTimeout:  # its own text advises filters that these routes do not have
             raise HistoryTimeout("The history of this node is busy. Try again, or ask another node.") from None
         unfinished = [work.current.id for work in found.value if not work.status.has_ended]

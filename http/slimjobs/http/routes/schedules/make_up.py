@@ -54,8 +54,7 @@ _FOR_THE_TIME: Final = RetryIntent(is_named=True, includes_unknown=True, own_tim
 
 async def make_up(api: ApiContext, context: RequestContext, command: RunSchedule) -> Reply | HttpResponse:
     """The leader's reply, or the finished response. Raises `BadRequest` or `HistoryError`."""
-    rights = context.rights
-    if not (rights.is_admin or (rights.grant is not None and rights.grant.allows(Right.OPERATE, command.job))):
+    if not context.rights.allows(Right.OPERATE, command.job):
         return await api.command(command, context)  # the leader words the refusal
     may_retry = command.instead_of is None
     asked = command

@@ -130,5 +130,5 @@ def _found_json(found: FoundSchedule, viewer: Rights, now_ms: int) -> ScheduleJs
     return msgspec.structs.replace(
         schedule_json(found.row, viewer, now_ms),
         owed_since=found.owed_since if viewer.has_role else None,
-        edit_obstacle="Declared" if is_declared and viewer.role in Right.OPERATE.value else None,
+        edit_obstacle="Declared" if is_declared and viewer.allows(Right.OPERATE, found.row.job) else None,
     )

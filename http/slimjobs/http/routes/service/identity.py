@@ -26,6 +26,7 @@ class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
     `ServiceAccount` is listed only if the node may review such a token, and would do so for this caller.
     `Local` is the file `local-token`, for a caller on the node's machine that has no role without it.
     `Role` is null for an external caller. `Jobs` are the patterns that it is limited to; empty if it covers all jobs.
+    If its role has a second clause, `Reads` has the patterns of all jobs that it may read.
     Callers with a role get the cluster's `EventLevel`.
     """
 
@@ -38,6 +39,7 @@ class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
     reason: str
     role: Role | None = None
     jobs: Sequence[str] = ()
+    reads: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
     event_level: int | msgspec.UnsetType = msgspec.UNSET
 
 
@@ -69,6 +71,7 @@ async def show_caller(api: ApiContext, context: RequestContext, arguments: Route
         reason=caller.reason,
         role=caller.rights.role,
         jobs=() if caller.rights.grant is None else caller.rights.grant.jobs,
+        reads=msgspec.UNSET if caller.rights.other is None else caller.rights.other.jobs or ("*",),
         event_level=api.service.event_level if caller.rights.has_role else msgspec.UNSET,
     )
     return json_response(200, shown, api.newest_index)

@@ -78,8 +78,7 @@ class ComparisonQuery:
 
     def usable_key(self, run: StoredRun) -> str | None:
         """The run's concurrency key, if the caller may filter by keys. Others must not learn which runs share one."""
-        viewer = self._scope.viewer
-        if not (viewer.is_admin or (viewer.grant is not None and viewer.grant.has(Right.TRIGGER))):
+        if not self._scope.viewer.allows(Right.TRIGGER, run.job):
             return None
         keys = [each.overrides.concurrency_key for each in self._each(StoredTrigger, "triggers", [run.seq])]
         return keys[0] if keys else None

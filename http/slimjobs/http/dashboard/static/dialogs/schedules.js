@@ -107,7 +107,7 @@ function openRunNow(schedule) {
 /** The buttons for one schedule. Only its source can remove a declared one. External callers act only on their own. */
 export function scheduleButtons(schedule, kind) {
   const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
-  if (!(isExternal() ? schedule.Owner === "(external)" : may("operate"))) return [];
+  if (!(isExternal() ? schedule.Owner === "(external)" : may("operate", job))) return [];
   const subject = subjectOf(schedule);
   const edit = () => openEditSchedule(schedule, (instant) => makeUp(schedule, instant));
   const toggle = () => (isPaused ? resumeSchedule : pauseSchedule)(schedule);

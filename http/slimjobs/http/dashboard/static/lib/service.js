@@ -33,11 +33,21 @@ export const isDisconnected = (state = service.state) => state === "lost" || sta
 
 export const isExternal = () => !service.caller?.Internal;
 
-/** Whether the viewer's role has this right, to all jobs that it sees. */
-export const may = (right) => !isExternal() && Boolean(RIGHTS[service.caller.Role]?.includes(right));
+/** A role's patterns have only letters, digits and `._-*`. A role without any covers all jobs. */
+const covers = (patterns, job) =>
+  !patterns.length ||
+  patterns.some((pattern) => new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`).test(job));
+
+/** Whether the viewer has this right to the job. Without a job: whether it has the right to any. */
+export function may(right, job) {
+  if (isExternal()) return false;
+  const { Role: role, Jobs: jobs, Reads: reads } = service.caller;
+  const patterns = right === "read" && reads ? reads : RIGHTS[role]?.includes(right) && jobs;
+  return Boolean(patterns) && (!job || covers(patterns, job));
+}
 
 /** The same for something that external callers may do with a public job too. */
-export const mayUse = (right) => isExternal() || may(right);
+export const mayUse = (right, job) => isExternal() || may(right, job);
 
 export const canSignIn = () => service.caller?.SignIn && !may("admin") && !storedToken();
 

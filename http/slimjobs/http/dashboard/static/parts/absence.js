@@ -3,10 +3,10 @@
 // These texts depend on the viewer alone, so they do not reveal whether anything is hidden.
 
 import { ApiError } from "../lib/api.js";
-import { canSignIn, may, service } from "../lib/service.js";
+import { canSignIn, may } from "../lib/service.js";
 
 /** Whether the viewer's role shows all runs of all jobs. */
-const seesEverything = () => may("read") && !(/** @type {any} */ (service.caller).Jobs?.length);
+const seesEverything = () => may("read", "*"); // only a pattern for all jobs matches this name
 
 /**
  * A sentence such as "No runs.", limited to what the viewer may see.

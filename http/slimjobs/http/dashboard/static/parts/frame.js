@@ -37,6 +37,10 @@ function switchTheme() {
   redraw();
 }
 
+const describeJobs = (patterns) => (patterns.length && !patterns.includes("*") ? patterns.join(", ") : "all jobs");
+
+const describeRole = ({ Jobs, Reads }) => `For ${describeJobs(Jobs)}${Reads ? `; reads ${describeJobs(Reads)}` : ""}`;
+
 function viewer() {
   const { caller } = service;
   const signOutButton = storedToken() && button("Sign out", signOut, { kind: "small", key: "sign-out" });
@@ -50,7 +54,7 @@ function viewer() {
     ];
   return [
     caller.Name && h("span", { class: "viewer" }, caller.Name),
-    !may("admin") && h("span", { "data-tip": `For ${caller.Jobs.join(", ") || "all jobs"}` }, badge(caller.Role)),
+    !may("admin") && h("span", { "data-tip": describeRole(caller) }, badge(caller.Role)),
     canSignIn() && button("Sign in", openSignIn, { kind: "small" }),
     signOutButton,
   ];

@@ -255,7 +255,7 @@ function scheduleText(schedule) {
 /** @param {Job} job */
 function triggerCell(job) {
   const options = { kind: "small", label: `Trigger ${job.Name}`, key: "trigger" };
-  return job.CanTrigger && button("Trigger", () => openTriggerOf(job.Name), options);
+  return job.CanTrigger && mayUse("trigger", job.Name) && button("Trigger", () => openTriggerOf(job.Name), options);
 }
 
 /**

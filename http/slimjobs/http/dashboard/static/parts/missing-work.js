@@ -100,8 +100,11 @@ function itemButtons(item, list) {
   );
 }
 
-/** @param {List} list */
-function itemsTable(list) {
+/**
+ * @param {List} list
+ * @param {string} job
+ */
+function itemsTable(list, job) {
   /** @type {(false | {title: string, kind: string, cell: (item: Item) => unknown})[]} */
   const columns = [
     { title: "State", kind: "lead", cell: stateCell },
@@ -109,7 +112,7 @@ function itemsTable(list) {
     { title: "Time", kind: "plain", cell: (item) => time(timeOf(item)) },
     { title: "For", kind: "text plain", cell: ownerCell },
     { title: "Cause", kind: "text plain wide", cell: causeCell },
-    may("operate") && { title: "Actions", kind: "controls", cell: (item) => itemButtons(item, list) },
+    may("operate", job) && { title: "Actions", kind: "controls", cell: (item) => itemButtons(item, list) },
   ];
   return table(columns, list.Items, (/** @type {Item} */ item) => item.Id, "", undefined);
 }
@@ -181,8 +184,8 @@ export function missingWork(job, scheduleName) {
     const total = list.Total + list.Paused - list.Counted;
     const page = { items: list.Items, parameter: "", current, size: PAGE_SIZE, total };
     const counter = h("span", { class: "quiet job-count" }, totals(list));
-    return lazy(card(TITLE, [counter, may("operate") && listButtons(list, job, schedule)]), list, () => [
-      list.Items.length > 0 && itemsTable(list),
+    return lazy(card(TITLE, [counter, may("operate", job) && listButtons(list, job, schedule)]), list, () => [
+      list.Items.length > 0 && itemsTable(list, job),
       list.Counted > 0 && note(`Counted, but not listed: ${count(list.Counted, "item")}. ${ONLY_COUNTED}`),
       pageButtons(page, "missing work", { open, hasNext: Boolean(list.Next) }),
     ]);

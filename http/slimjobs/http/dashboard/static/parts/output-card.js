@@ -97,7 +97,7 @@ export class OutputCard {
     const content = this.#content;
     const { summary } = content;
     const source = BADGES[summary?.source ?? ""];
-    const canDelete = summary?.source === "stored" && !run.live && may("operate");
+    const canDelete = summary?.source === "stored" && !run.live && may("operate", run.Job);
     const status = content.status();
     return card(
       "Output",

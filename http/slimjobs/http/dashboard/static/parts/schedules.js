@@ -142,7 +142,8 @@ function fireDetail(fire) {
 }
 
 function makeUpButton(schedule, { Instant: instant, Count: times }, fires) {
-  if (!may("operate") || times !== 1 || fires.some((other) => other.Id && other.Instant === instant)) return null;
+  if (!may("operate", schedule.Name)) return null;
+  if (times !== 1 || fires.some((other) => other.Id && other.Instant === instant)) return null;
   const options = { kind: "small", label: `Make up: ${fullTime(instant)}` };
   return button("Make up", () => makeUp(schedule, instant), options);
 }

@@ -45,7 +45,7 @@ const MAX_QUEUED_RUNS = 5;
 const MAX_SCHEDULES = 10;
 
 function controls(name, job) {
-  const canSteer = may("operate") && job.Name === name;
+  const canSteer = may("operate", name) && job.Name === name;
   return [
     canSteer &&
       (job.Pause
@@ -56,7 +56,7 @@ function controls(name, job) {
       !job.Limit &&
       job.NumberParallelJob > 1 &&
       button("Limit queue", () => openLimit(job), { key: "limit" }),
-    canTrigger(job) && button("Trigger", () => openTrigger(name, job.Definition), { kind: "primary" }),
+    canTrigger(job, name) && button("Trigger", () => openTrigger(name, job.Definition), { kind: "primary" }),
   ];
 }
 
@@ -84,8 +84,8 @@ async function loadSchedules(name) {
 
 function schedulesCard(name, job, schedules) {
   const add =
-    mayUse("operate") &&
-    canTrigger(job) &&
+    mayUse("operate", name) &&
+    canTrigger(job, name) &&
     button("Add schedule", () => openAddSchedule([{ ...job, Name: name }]), { kind: "small" });
   const content = ({ total, shown, pausedJobs }) => [
     schedulesTable(shown, pausedJobs, "No schedules."),

@@ -18,7 +18,7 @@ export function ownRunsView(name) {
   const state = new Source(() => getJson("jobs/status", { job: name, rows: 0 }));
   const runs = new Source(() => getJson("runs", { job: name, limit: MAX_RUNS }).then(withErrors));
   const trigger = (job) =>
-    canTrigger(job) &&
+    canTrigger(job, name ?? job.Name) &&
     button("Trigger", () => openTrigger(name ?? job.Name, job.Definition), {
       kind: "small",
       label: `Trigger ${name ?? job.Name}`,

@@ -115,15 +115,16 @@ function retryText(run) {
 }
 
 function controls(run) {
-  const canRetry = hasEnded(run) && (isExternal() ? wasTriggeredExternally(run) : may("operate"));
+  const operates = may("operate", run.Job);
+  const canRetry = hasEnded(run) && (isExternal() ? wasTriggeredExternally(run) : operates);
   const successor = successorButton(run);
   const needsRetry = run.Status !== "Succeeded" && !successor && !isDismissed(run);
   return [
-    mayUse("operate") && !isOffLimits(run) && run.live && button("Delete", () => deleteRun(run)),
-    mayUse("trigger") && !isOffLimits(run) && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
-    may("operate") && isDismissible(run) && button("Dismiss", () => openRunDismissal(run)),
-    mayUse("trigger") && button("Trigger with changes", () => openTriggerOf(run.Job, run)),
-    may("operate") && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
+    mayUse("operate", run.Job) && !isOffLimits(run) && run.live && button("Delete", () => deleteRun(run)),
+    mayUse("trigger", run.Job) && !isOffLimits(run) && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
+    operates && isDismissible(run) && button("Dismiss", () => openRunDismissal(run)),
+    mayUse("trigger", run.Job) && button("Trigger with changes", () => openTriggerOf(run.Job, run)),
+    operates && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
     canRetry && retryText(run) && button(retryText(run), () => retryRun(run, true), { kind: needsRetry && "primary" }),
     successor,
   ];

@@ -139,7 +139,8 @@ export function runsView(query) {
       redraw();
     };
     const hasBulkFilter = Object.keys(filter).length > 0 && !filter.unresolved; // bulk actions lack this filter
-    const canSelectAll = !isAllSelected && selected.size === items.length && (next || query.continue) && hasBulkFilter;
+    const isPageSelected = items.every((run) => selected.has(run.Id) || !may("operate", run.Job));
+    const canSelectAll = !isAllSelected && isPageSelected && (next || query.continue) && hasBulkFilter;
     return h(
       "div",
       { class: "selection", key: "selection", role: "region", "aria-label": "Selection" },
@@ -160,17 +161,18 @@ export function runsView(query) {
 
   function list(value) {
     const { run, job, status, error, args, caller, day, triggered, waited, ran } = RUN_COLUMNS;
+    const operated = value.items.filter((each) => may("operate", each.Job));
     const selection = {
       title: "Select",
       kind: "select plain",
-      head: checkbox("Select all runs of this page", value.items),
-      cell: (each) => checkbox(`Select ${each.Id}`, [each]),
+      head: operated.length > 0 && checkbox("Select all runs of this page", operated),
+      cell: (each) => may("operate", each.Job) && checkbox(`Select ${each.Id}`, [each]),
     };
     const emptyText = Object.keys(filter).length ? "No runs match." : "No runs.";
     return [
       runsTable(
         [
-          may("operate") && selection,
+          may("operate", filter.job) && selection,
           job,
           day,
           args,

@@ -34,7 +34,9 @@ const addSchedule = (job) =>
   perform("add a schedule", async () => {
     const isSameUrl = rememberUrl();
     const { Definitions: definitions } = await getJson("jobs/status", { job, rows: 0 });
-    const jobs = definitions.filter(canTrigger).map((each) => ({ ...each, Name: job || each.Name }));
+    const jobs = definitions
+      .map((each) => ({ ...each, Name: job || each.Name }))
+      .filter((each) => canTrigger(each, each.Name));
     if (!jobs.length) throw new ApiError(0, job ? `${job} has nothing to run.` : absence("No job can be triggered."));
     if (isSameUrl()) openAddSchedule(jobs);
   });
@@ -71,7 +73,8 @@ export function schedulesView(query) {
     const { Schedules: items, Total: total, Owing: owing, current } = source.value;
     const names = unfiltered.value?.Jobs ?? [];
     const emptyText = absence(query.job || query.q || query.owing ? "No schedule matches." : "No schedules.");
-    const add = mayUse("operate") && button("Add schedule", () => addSchedule(query.job), { kind: "primary" });
+    const add =
+      mayUse("operate", query.job) && button("Add schedule", () => addSchedule(query.job), { kind: "primary" });
     return [
       pageHeader("Schedules", null, add),
       lazy(h("div", { key: "filters" }), [query, names], () => filters(query, names)),

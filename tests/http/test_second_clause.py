@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from slimjobs.eventlog.events.roles import Grant, Right, Role
+from slimjobs.http.context import ApiContext
 from slimjobs.http.routes.parameters import JOB, RUN
 from slimjobs.http.routes.table import ROUTES
 from tests.http.support.live_node import node_with_history
@@ -21,7 +22,6 @@ async def clients_of(tmp_path, orchestrator):
         node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as node,
         signed_in(node, tmp_path) as clients,
     ):
-        clients.node = node
         yield clients
 
 
@@ -30,6 +30,7 @@ def names_a_job(route):
     return in_body or JOB in route.parameters or RUN in route.parameters or has_job_filter(route)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("caller", ["token", "user"])
 async def test_it_reads_every_job_and_changes_only_its_own(caller, tmp_path, orchestrator):
     async with clients_of(tmp_path, orchestrator) as clients:
@@ -56,13 +57,13 @@ async def test_bulk_action_takes_only_its_own_jobs_and_no_command_has_the_second
 ):
     async with clients_of(tmp_path, orchestrator) as clients:
         own, other = await started(clients.admin, INSIDE), await started(clients.admin, "payroll")
-        commands, execute = [], clients.node.service.execute
+        commands, execute = [], ApiContext.command
 
-        async def record(command, *arguments, **keywords):
+        async def record(api, command, context):
             commands.append(command)
-            return await execute(command, *arguments, **keywords)
+            return await execute(api, command, context)
 
-        monkeypatch.setattr(clients.node.service, "execute", record)
+        monkeypatch.setattr(ApiContext, "command", record)
         team = clients.operate_and_read
         assert {each["Id"] for each in (await team.get("/runs?from=0")).json} == {own, other}
         assert (await team.post("/runs/cancel?from=0")).json == {"Count": 1}

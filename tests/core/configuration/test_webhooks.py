@@ -89,7 +89,12 @@ def test_proposal_has_only_names_and_needs_level_2():
         (text({"Url": URL, "Format": KEY}), '"Standard" or "Slack"'),
         (text({"Url": URL, "Secrets": KEY}), "unknown key 'Secrets'"),
         (text({"Url": URL, f"{HIDDEN}@example.com": None}), "put text that contains ',' in quotes"),
-        (text({"Url": URL, "OutputLines": 5}), "needs 'Faults: true'"),
+        (text({"Url": URL, "OutputLines": 5}), "needs 'Faults'"),
+        (text({"Url": URL, "Faults": "billing-*"}), "a list of job patterns such as [billing-*]"),
+        (text({"Url": URL, "Faults": URL}), "a list of job patterns"),
+        (text({"Url": URL, "Faults": []}), "1 to 100 job patterns"),
+        (text({"Url": URL, "Faults": ["job"] * 101}), "1 to 100 job patterns"),
+        *((text({"Url": URL, "Faults": [each]}), "with '*' for any") for each in (URL, "a b", "job?", "[ab]", "")),
         (text({"Url": URL, "Faults": "always"}), "true or false"),
         (text({"Job": "send", "Faults": True}), "a job cannot report that jobs do not run"),
         (text({"Url": URL, KEY: 1}), "unknown key"),
@@ -166,3 +171,12 @@ def test_name_alone_includes_overdue_if_success_is_expected():
 def test_public_url_must_be_a_plain_base(url):
     with pytest.raises(ValueError, match=r"^$"):
         BASE_URL.read(url)
+
+
+@pytest.mark.parametrize(
+    ("written", "read"), [(True, True), (False, False), (["Billing-*", "billing-*", "job"], ("billing-*", "job"))]
+)
+def test_faults_is_a_boolean_or_patterns(written, read):
+    source = text({"Url": URL, "Faults": written})
+    assert read_configuration(source).configuration.webhooks["ops"].faults == read
+    jsonschema_rs.validate(configuration_schema(), json.loads(source))

@@ -117,7 +117,7 @@ def all_declarations(configuration: Configuration, time_zone: str) -> Declaratio
         declared[Subject("Webhook", "", name)] = {
             **credentials,
             "Format": webhook.format.value,
-            "Faults": webhook.faults,
+            "Faults": list(webhook.faults) if isinstance(webhook.faults, tuple) else webhook.faults,
             "OutputLines": webhook.output_lines,
         }
     for name, service in configuration.services.items():

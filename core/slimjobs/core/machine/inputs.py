@@ -120,6 +120,8 @@ class WebhooksLoaded(msgspec.Struct, frozen=True):
     """The `OutputLines` of each webhook with `Faults`."""
     earlier_failures: tuple[AttentionEntry, ...] | None = ()
     """The failed runs that only the history knows, since they ended before event level 6. None until they are read."""
+    fault_patterns: dict[str, tuple[str, ...]] = {}
+    """The patterns of each webhook whose `Faults` is a list."""
 
 
 class TokensLoaded(msgspec.Struct, frozen=True):

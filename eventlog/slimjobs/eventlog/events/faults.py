@@ -22,6 +22,8 @@ OUTCOMES_LEVEL: Final = 7
 """From this event level on, messages have notices and local times, and tell whether a fault's work was done."""
 GROWTH_LEVEL: Final = 8
 """From this event level on, the state knows how many failures the messages about a job have counted."""
+TEAMS_LEVEL: Final = 12
+"""From this event level on, the state knows when each fault began, and which webhooks have heard of it."""
 
 
 def failure_key(job: str) -> str:
@@ -67,13 +69,14 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @event_part(
     archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command "
-    "schedule failing_schedules make_up_command dismiss_command further_schedules"
+    "schedule failing_schedules make_up_command dismiss_command further_schedules began_at"
 )
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
 @added(8, "schedule", "failing_schedules", optional=True)
 @added(9, "make_up_command", optional=True)
 @added(11, "dismiss_command", "further_schedules", optional=True)
+@added(TEAMS_LEVEL, "began_at", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -107,6 +110,8 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Gives up the missing work that the fault is about."""
     further_schedules: tuple[ScheduleId, ...] = ()
     """Like `schedule`, for a few more."""
+    began_at: int | None = None
+    """Tells this fault from earlier and later ones with the same key. None for a notice."""
 
 
 @event_part(archive="count listed")
@@ -119,11 +124,13 @@ class FaultList(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 @event_part(
-    archive="key kind job text nodes schedule ended_at has_returned failing_schedules peak_failures peak_at seen_at"
+    archive="key kind job text nodes schedule ended_at has_returned failing_schedules peak_failures peak_at seen_at "
+    "began_at heard_by outcome"
 )
 @added(FAULTS_LEVEL)
 @added(GROWTH_LEVEL, "failing_schedules", "peak_failures", "peak_at")
 @added(11, "seen_at", optional=True)
+@added(TEAMS_LEVEL, "began_at", "heard_by", "outcome", optional=True)
 class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What is remembered of a `Fault` until a day after its end, or an hour if it has no job."""
 
@@ -147,6 +154,12 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """When that message was written."""
     seen_at: int = 0
     """When the fault began or returned. Late work counts as done only if the job has succeeded since."""
+    began_at: int | None = None
+    """`Fault.began_at` in the messages about it. Unlike `seen_at`, it stays the same if the clock is reset."""
+    heard_by: tuple[str, ...] | None = None
+    """The webhooks that must still hear of its end. None: not recorded."""
+    outcome: FaultOutcome | None = None
+    """How it has ended, while `heard_by` has a webhook that had no room for that message."""
 
     @property
     def is_held_back(self) -> bool:
@@ -172,9 +185,10 @@ class AffectedWork(msgspec.Struct, frozen=True, array_like=True, gc=False):
     scheduled_at: int | None = None
 
 
-@event("FaultsChanged", archive="webhooks changed forgotten others counted reminded_at noticed affected")
+@event("FaultsChanged", archive="webhooks changed forgotten others counted reminded_at noticed affected early_at")
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "noticed", "affected")
+@added(TEAMS_LEVEL, "early_at", optional=True)
 class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=False):
     """Updates the list of reported faults. The messages about the change are in the same record."""
 
@@ -192,6 +206,8 @@ class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=Fa
     """The keys of the notices in that message."""
     affected: tuple[AffectedWork, ...] = ()
     """Further work that must be done before its fault is resolved."""
+    early_at: int = 0
+    """When only some webhooks last got the daily message, because they had news."""
 
 
 @event("FaultMessageQueued", archive="webhooks written_at began ended ongoing output_lines follows_loss notices")

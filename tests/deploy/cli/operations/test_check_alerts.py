@@ -110,3 +110,24 @@ def test_only_a_webhook_over_http_needs_a_secret(url, keys, code, warning):
     result = CliRunner().invoke(check_configuration, ["--strict", "--json", "-"], text, {"ALERT_URL": url})
     assert result.exception is None if code == 0 else result.exception.code == code
     assert [warning in each for each in json.loads(result.stdout)["Warnings"]] == ([True] if warning else [])
+
+
+def team(*patterns):
+    return {"team": {**CHAT, "Faults": patterns}}
+
+
+def test_pattern_that_matches_no_job_is_named(advice):
+    text = advice({"billing-a": {}}, FAULTS | team("billing-*", "biling-*"))
+    assert "the webhook team: its Faults have the pattern 'biling-*', which matches no job here" in text
+    assert "'billing-*'" not in text
+
+
+def test_jobs_whose_faults_reach_nobody_are_named(advice):
+    jobs = {"billing-a": {}, "data-a": {}, "Default": {"Command": ["true"]}}
+    assert "no webhook gets the faults of default, data-a;" in advice(jobs, team("billing-*"))
+    assert not advice(jobs, FAULTS | team("billing-*"))
+    assert not advice(jobs)
+
+
+def test_patterns_for_all_jobs_leave_out_the_service(advice):
+    assert "no webhook gets the service's own problems" in advice({"billing-a": {}}, team("billing-*"))

@@ -436,5 +436,21 @@ EVENTS: tuple[Event, ...] = (
     schedules.ScheduleSkipped(SCHEDULE, AT, AT, 1, schedules.SkipReason.DEADLINE, AT + 60_000, utc_offset=3600),
     cluster.DefinitionDeclared(17, "fib", Source.CONFIGURATION, Definition(done_by="06:00")),
     runs.RunEnqueued(RUN, "fib", 17, due_time=runs.DueTime(AT, "Europe/Paris", AT + 900_000, AT + 60_000)),
+    faults.FaultsChanged(
+        ("ops",),
+        (
+            faults.ReportedFault(
+                "key", "RunFailed", "fib", "", began_at=AT, heard_by=("ops",), outcome=faults.FaultOutcome.CLOSED
+            ),
+        ),
+        early_at=AT,
+    ),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        faults.FaultList(1, (faults.Fault("key", "RunFailed", "fib", "failed", began_at=AT),)),
+        faults.FaultList(),
+        faults.FaultList(),
+    ),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

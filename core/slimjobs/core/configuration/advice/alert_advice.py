@@ -15,6 +15,7 @@ from slimjobs.core.configuration.fields.webhooks import http_webhooks, receiving
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
+from slimjobs.eventlog.events.roles import Grant, Role
 
 _UNSET: Final = Definition()
 _DEADLINES: Final = tuple(field for field in DEFINITION_FIELDS if field.key.endswith("DeadlineSeconds"))
@@ -30,7 +31,30 @@ def alert_advice(configuration: Configuration) -> Iterator[str]:
     if not any(each.faults for each in http_webhooks(configuration.webhooks).values()):
         yield from _held_receivers(configuration)
         yield from _notify_in_default(configuration)
+    yield from _gaps_in_patterns(configuration)
     yield from _deadlines_in_default(configuration)
+
+
+def _gaps_in_patterns(configuration: Configuration) -> Iterator[str]:
+    """Patterns of `Faults` that match no job, and jobs that no pattern matches. CronJobs may declare further jobs."""
+    scopes = {name: each.faults for name, each in http_webhooks(configuration.webhooks).items() if each.faults}
+    patterns = {name: scope for name, scope in scopes.items() if isinstance(scope, tuple)}
+    if not patterns:
+        return
+    jobs = dict.fromkeys((*configuration.definitions, *configuration.schedules))
+    for name, own in patterns.items():
+        for pattern in own:
+            if not any(map(Grant(Role.READ, "", (pattern,)).covers, jobs)):
+                yield f"the webhook {name}: its Faults have the pattern '{pattern}', which matches no job here"
+    if len(patterns) < len(scopes):
+        return
+    if not _has_program(configuration.definitions[DEFAULT]):
+        del jobs[DEFAULT]
+    of_all = Grant(Role.READ, "", tuple(pattern for own in patterns.values() for pattern in own))
+    if unheard := [job for job in jobs if not of_all.covers(job)]:
+        yield f"no webhook gets the faults of {_some(unheard)}; add a pattern, or {_USE_FAULTS}"
+    else:
+        yield f"no webhook gets the service's own problems, such as a full disk; {_USE_FAULTS}"
 
 
 def _held_receivers(configuration: Configuration) -> Iterator[str]:
@@ -89,5 +113,9 @@ def _deadlines_in_default(configuration: Configuration) -> Iterator[str]:
 
 
 def _not_inherited(key: str, jobs: Sequence[str]) -> str:
+    return f"{DEFAULT}: its {key} applies only to undeclared names, not to {_some(jobs)}"
+
+
+def _some(jobs: Sequence[str]) -> str:
     more = f" and {len(jobs) - _MAX_NAMES} more" if len(jobs) > _MAX_NAMES else ""
-    return f"{DEFAULT}: its {key} applies only to undeclared names, not to {', '.join(jobs[:_MAX_NAMES])}{more}"
+    return f"{', '.join(jobs[:_MAX_NAMES])}{more}"

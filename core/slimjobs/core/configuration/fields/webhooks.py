@@ -19,7 +19,7 @@ from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, NotifyOutcome, Subscription
-from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
+from slimjobs.eventlog.events.names import JOB_NAME_RULE, JOB_PATTERN, MAX_PATTERNS, job_name, lower_case
 lazy from slimjobs.core.configuration.fields.mail_url import MailUrl, parse_mail_url
 
 MAX_WEBHOOKS: Final = 16
@@ -55,14 +55,17 @@ class Credential(msgspec.Struct, frozen=True):
         return f"Credential({self.key})"
 
 
+FaultScope = bool | tuple[str, ...]
+"""Which faults a webhook gets: none, all, or those of the jobs that match one of these patterns."""
+
+
 class Webhook(msgspec.Struct, frozen=True):
     """A receiver of notifications. Without a secret, its requests are not signed."""
 
     url: Credential
     secret: Credential | None
     format: WebhookFormat
-    faults: bool = False
-    """Whether it gets a message about every fault."""
+    faults: FaultScope = False
     output_lines: int = 0
     """How much of a failed run's output those messages have."""
 
@@ -149,11 +152,11 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
     kind = fields.get_or("Format", readers.one_of(WebhookFormat), WebhookFormat.STANDARD)
     url = _read_credential(fields, "Url", parse_url, is_required=True)
     secret = _read_credential(fields, "Secret", parse_secrets, is_required=False)
-    faults = fields.get_or("Faults", readers.read_boolean, False)
+    faults = fields.get_or("Faults", _read_faults, False)
     lines = fields.get_or("OutputLines", readers.IntegerReader(0, MAX_OUTPUT_LINES), 0)
     if lines and not faults:
         advice = "For the messages of one job, set it in that job's 'Notify'"
-        fields.members["OutputLines"].error(f"a webhook's 'OutputLines' needs 'Faults: true'. {advice}", at_key=True)
+        fields.members["OutputLines"].error(f"a webhook's 'OutputLines' needs 'Faults'. {advice}", at_key=True)
     if url is None:
         return None
     webhook = Webhook(url, secret, kind, faults, lines)
@@ -161,6 +164,24 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
         for key in keys_unused_by_mail(webhook):
             fields.members[key].error(f"an email is plain text and not signed, so remove '{key}'", at_key=True)
     return webhook
+
+
+def _read_faults(location: JsonLocation) -> FaultScope | None:
+    if not isinstance(location.value, list):
+        if str(location.typed().value).lower() not in ("true", "false"):
+            location.error("expected true or false, or a list of job patterns such as [billing-*]")
+            return None
+        return readers.read_boolean(location)
+    if not 1 <= len(location.value) <= MAX_PATTERNS:
+        location.error(f"expected 1 to {MAX_PATTERNS} job patterns; for no faults, write false")
+        return None
+    patterns = readers.read_array(location, readers.checked_string(_pattern_error)) or ()
+    return tuple(dict.fromkeys(map(lower_case, patterns)))
+
+
+def _pattern_error(text: str) -> str | None:
+    is_valid = re.fullmatch(JOB_PATTERN, lower_case(text))
+    return None if is_valid else "expected a job's name, with '*' for any characters"
 
 
 def _read_job_webhook(fields: readers.JsonObject) -> JobWebhook | None:

@@ -195,9 +195,10 @@ def _service() -> _Schema:
 
 
 def _webhook() -> _Schema:
+    faults = {"anyOf": [_BOOLEAN, _array(_STRING) | {"minItems": 1}]}
     keys = {
         "Format": _key(_enum(WebhookFormat), "The body of a request.", WebhookFormat.STANDARD),
-        "Faults": _key({"type": "boolean"}, "Send every fault when it begins and ends, and a daily reminder.", False),
+        "Faults": _key(faults, "Send faults when they begin and end: all, or those of jobs such as billing-*.", False),
         "OutputLines": _key(_integer(0, MAX_OUTPUT_LINES), "With Faults: how many last lines of output to send.", 0),
     }
     for key, noun in (("Url", "receiver's URL"), ("Secret", "secret that signs requests")):

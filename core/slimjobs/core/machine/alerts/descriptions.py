@@ -93,6 +93,7 @@ class FaultDescriber:
             page=fault.job,
             nodes=described.nodes if len(state.members) > 1 else (),
             time_zone=self._time_zone(fault.job, schedule),
+            began_at=None if isinstance(fault, Sighting) and fault.is_notice else self._comparison.began_at(fault.key),
         )
         entry = self._with_schedules(entry, (schedule, *further))
         failures = state.faults.failures.get(fault.job) if is_missing_work(fault) else None

@@ -17,6 +17,7 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.eventlog.events.faults import FailedRun, ReportedFault, failure_key
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
@@ -49,6 +50,10 @@ class Sighting(NamedTuple):
     """It is no fault, and only the daily message lists it."""
     missing: Summary | None = None
     """For a job's missing work."""
+    is_for: Callable[[Rights], bool] | None = None
+    """Whether a webhook with these rights gets it, if that does not follow from its job."""
+    describe_for: Callable[[Rights], AttentionEntry] | None = None
+    """Like `describe`, if the entry depends on who reads it."""
 
     def described_now(self) -> Sighting:
         """The same sighting, but its description no longer reads the state, which may change before the next step."""

@@ -52,6 +52,13 @@ class Comparison(msgspec.Struct, frozen=True):
         """When a wait is over. One that begins far in the future is over now: another leader's clock was ahead."""
         return self.now_ms if since - self.now_ms >= length_ms else since + length_ms
 
+    def began_at(self, key: str) -> int:
+        """The time in a fault's id. A fault that is not open begins with this comparison's message."""
+        row = self.state.faults.by_key.get(key)
+        if row is None or row.ended_at is not None:
+            return self.now_ms
+        return row.seen_at if row.began_at is None else row.began_at
+
     def is_due(self, sighting: Sighting) -> bool:
         return sighting.due_at is not None and sighting.due_at <= self.now_ms
 

@@ -23,17 +23,16 @@ from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from slimjobs.core.visible_text import visible
-from slimjobs.eventlog.events.names import MAX_JOB_NAME
+from slimjobs.eventlog.events.names import JOB_PATTERN, MAX_PATTERNS
 from slimjobs.eventlog.events.roles import Role
 
-MAX_PATTERNS: Final = 100
 MAX_PROXY_NAME: Final = 256
 MIN_CHARACTERS, MAX_CHARACTERS = 32, 512
 MIN_DISTINCT_CHARACTERS: Final = 8
 """The fewest different characters in a token. Of tokens with 32 random hexadecimal digits, 4 in 100 million fail."""
 
 _NAME: Final = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._@+-]{0,63}")
-_PATTERN: Final = re.compile(rb"[a-z0-9*][a-z0-9._*-]{0,%d}" % (MAX_JOB_NAME - 1))
+_PATTERN: Final = re.compile(JOB_PATTERN.encode())
 _ROLES: Final = {role.encode(): role for role in Role}
 _FOR_ALL_JOBS: Final = (Role.ADMIN, Role.BACKUP)
 _TOKEN: Final = re.compile(rb"[A-Za-z0-9._~+/-]+=*")  # what a header can carry (RFC 6750 §2.1)

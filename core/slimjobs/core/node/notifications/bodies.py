@@ -65,6 +65,8 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
 
     key: str
     """Stays the same until the fault ends."""
+    fault_id: str | UnsetType = UNSET
+    """Like `Key`, but a fault that returns has a new one. A notice has none."""
     kind: str
     job: str | None
     text: str

@@ -196,6 +196,7 @@ class FaultMessage:
     def _entry(self, fault: Fault) -> FaultData:
         entry = FaultData(
             key=fault.key,
+            fault_id=UNSET if fault.began_at is None else f"{fault.key}@{fault.began_at}",
             kind=fault.kind,
             job=fault.job or None,
             text=fault.text,

@@ -472,16 +472,21 @@ def test_earlier_run_with_the_same_input_does_not_do_the_work():
     assert ends(scene) == RESOLVED
 
 
-def test_fault_of_a_worker_that_started_late_names_dismiss_and_no_retry():
+@pytest.mark.parametrize(
+    ("internal", "condition"), [(True, "if it is a permanent worker"), (False, "if its run is meant to go on")]
+)
+def test_fault_of_a_worker_that_started_late_names_the_command_that_closes_it(internal, condition):
     scene = AlertScene()
     scene.starts_programs = False
-    scene.trigger()
+    scene.trigger(internal=internal)
     scene.wait(DAY + HOUR)
     scene.starts_programs = True
     [reminder] = scene.wait(DAY)
-    assert "if its run is meant to go on: slimjobs dismiss --notices dump" in reminder.message.text
+    assert f"{condition}: slimjobs dismiss --notices dump" in reminder.message.text
     scene.send(commands.DismissJob("dump", True, only_notices=True))
-    assert ends(scene) == NO_SUCCESS
+    [end] = scene.wait(2 * MINUTE)
+    assert end.summary == {"Ended": [("WorkLate", "dump")]}
+    assert "it is marked as a permanent worker" in end.message.text
 
 
 def test_undeclared_name_is_not_called_removed():

@@ -224,8 +224,9 @@ def test_overdue_jobs_are_not_counted_again_as_a_problem():
 
 
 def late_scene():
+    """Only the second run, which is queued, becomes a fault."""
     scene = AlertScene()
-    scene.trigger()
+    scene.trigger(internal=False)
     scene.trigger()
     assert scene.wait(DAY - MINUTE) == []
     return scene

@@ -171,15 +171,15 @@ def test_skip_of_a_schedule_that_is_paused_before_its_message_is_sent_when_it_is
     assert summaries(scene.wait(MINUTE)) == [{"Began": [SKIPPED]}]
 
 
-@pytest.mark.parametrize("is_worker", [False, True])
-def test_hang_is_named_within_25_hours_although_the_service_starts_in_the_24th(is_worker):
+@pytest.mark.parametrize("has_succeeded", [False, True])
+def test_hang_is_named_within_25_hours_although_the_service_starts_in_the_24th(has_succeeded):
     scene = AlertScene([plan("0 1 15 * *")])
-    if not is_worker:
+    if has_succeeded:
         scene.succeed_once()
     scene.wait(DAY + 50 * MINUTE)
     scene.outage(5 * MINUTE)
     assert scene.wait(HOUR - 1) == []
-    assert summaries(scene.wait(2)) == [{"Notices" if is_worker else "Began": [("WorkLate", "dump")]}]
+    assert summaries(scene.wait(2)) == [{"Began": [("WorkLate", "dump")]}]
 
 
 def test_end_goes_with_the_next_message_or_after_an_hour_and_the_last_one_at_once():
@@ -240,7 +240,7 @@ def test_new_notice_brings_the_daily_message_forward_and_a_restart_does_not_repe
     scene = AlertScene(jobs=TWO_JOBS)
     scene.fail_once("other")
     scene.wait(5 * HOUR)
-    scene.trigger()
+    scene.trigger(internal=False)
     _, daily = scene.wait(DAY + 20 * MINUTE)
     assert daily.summary == {"Ongoing": [OTHER], "Notices": [("WorkLate", "dump")]}
     assert "If it is intended: slimjobs dismiss --notices dump" in daily.message.text

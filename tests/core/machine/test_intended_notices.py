@@ -27,7 +27,9 @@ def lasting(scene):
 
 
 def dismiss(scene, job="dump", caller=ADMINISTRATOR):
-    return [each.kind for each in scene.send(commands.DismissJob(job, **caller.as_fields())).intended]
+    return [
+        each.kind for each in scene.send(commands.DismissJob(job, only_notices=True, **caller.as_fields())).intended
+    ]
 
 
 def pause(scene, number=0, paused=True):
@@ -42,8 +44,10 @@ def test_worker_stays_intended_across_restarts_until_its_job_succeeds():
     scene = Scene()
     run = scene.trigger()
     scene.wait(DAY)
-    listed = scene.entries()
-    assert (lasting(scene), dismiss(scene), lasting(scene), scene.entries()) == (WORKER, WORKER, [], listed)
+    assert scene.faults() == [("WorkLate", "dump")]
+    assert dismiss(scene) == WORKER
+    assert scene.faults() == []
+    assert scene.notices() == [("WorkLate", "dump")]
     scene.send(commands.CancelRun(run, True))
     scene.fail(scene.trigger())
     scene.trigger()
@@ -65,9 +69,17 @@ def test_worker_that_a_schedule_keeps_running_stays_intended(policy):
     assert (lasting(scene), scene.faults()) == ([], [])
 
 
-def test_dismissal_of_a_failure_does_not_hide_a_run_that_has_just_begun_to_hang():
+def test_dismissal_of_a_failure_does_not_mark_a_hung_run():
     scene = Scene()
     scene.fail(scene.trigger())
+    scene.trigger()
+    scene.wait(2 * DAY)
+    assert scene.send(commands.DismissJob("dump", True)).intended == ()
+    assert scene.faults() == [("WorkLate", "dump")]
+
+
+def test_run_that_has_just_begun_to_hang_is_not_marked():
+    scene = Scene()
     scene.trigger()
     scene.wait(DAY - 1)
     assert dismiss(scene) == []

@@ -190,6 +190,7 @@ def test_sidecar_that_never_ends_is_no_permanent_worker():
     scene.trigger()
     observe(scene, detail="its own container has ended")
     assert_fault_after(scene, DAY)
+    assert mark_worker(scene) == []
 
 
 def test_private_run_is_hidden_from_external_callers():
@@ -417,61 +418,100 @@ def test_frequent_schedule_may_wait_for_a_run_that_is_on_time(policy):
         scene.succeed()
 
 
+def mark_worker(scene):
+    return [each.kind for each in scene.send(commands.DismissJob("dump", True, only_notices=True)).intended]
+
+
+def with_marked_worker(scene, **fields):
+    scene.trigger(**fields)
+    scene.wait(2 * DAY)
+    assert mark_worker(scene) == ["WorkLate"]
+    return scene
+
+
 @pytest.mark.parametrize("policy", [None, ConcurrencyPolicy.FORBID, ConcurrencyPolicy.REPLACE])
-def test_permanent_worker_is_only_a_notice(policy):
+def test_hung_first_run_is_a_fault_until_it_is_marked_as_a_worker(policy):
     scene = Scene((replace(NIGHTLY, concurrency=policy),) if policy else ())
     if policy is None:
-        scene.succeed(scene.trigger())
         scene.trigger()
+    else:
+        scene.wait(3 * HOUR)
+    assert_fault_after(scene, DAY)
+    assert late(scene)[0].remedy.endswith("; if it is a permanent worker: slimjobs dismiss --notices dump")
+
+    assert mark_worker(scene) == ["WorkLate"]
     for _ in range(4):
-        scene.wait(3 * HOUR)  # just when the schedule fires
+        scene.wait(2 * DAY)  # just when the schedule fires
         assert scene.faults() == []
-        scene.wait(45 * HOUR)
-    assert (scene.faults(), [each.is_fault for each in late(scene)]) == ([], [False])
+    assert [each.is_fault for each in late(scene)] == [False]
 
 
-@pytest.mark.parametrize("key", [None, "customer"])
-def test_worker_is_a_fault_once_a_run_waits_for_its_slot(key):
-    job = replace(JOB, number_parallel_job=9, number_parallel_per_key=1) if key else JOB
-    scene = Scene(jobs={"dump": job})
-    scene.trigger(overrides=Overrides(concurrency_key=key))
-    scene.wait(2 * DAY)
-    assert scene.faults() == []
-    scene.trigger(overrides=Overrides(concurrency_key=key))
-    assert scene.faults() == LATE
-
-
-def test_worker_is_a_fault_even_if_the_run_that_waits_for_its_key_is_not_the_first_in_the_queue():
-    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=9, number_parallel_per_key=1)})
-    hung = scene.trigger(overrides=Overrides(concurrency_key="hung"))
-    scene.wait(2 * DAY)
-    scene.trigger(overrides=Overrides(concurrency_key="healthy"))
-    scene.trigger(overrides=Overrides(concurrency_key="healthy"))
-    assert scene.faults() == []
-
-    scene.trigger(overrides=Overrides(concurrency_key="hung"))
-    assert scene.faults() == LATE
-    assert late(scene)[0].subject == run_id_text(hung)
-
-
-def test_worker_stays_a_notice_while_a_run_waits_for_the_hold_on_another_slot_of_its_pool():
-    scene = Scene(jobs={"dump": POOLED, "report": POOLED}, pools=[("db", 2)], min_hold_seconds=[("db", 10 * MINUTE)])
+def test_hung_triggered_run_is_a_fault_a_day_after_its_usual_time():
+    scene = Scene()
+    first = scene.trigger()
+    scene.wait(2 * HOUR)
+    scene.succeed(first)
     scene.trigger()
-    scene.wait(2 * DAY)
-    scene.succeed(scene.trigger(job="report"))
-    waiting = scene.trigger(job="report")
-    assert waiting in scene.state.queued
+    assert_fault_after(scene, 2 * HOUR + DAY)
+
+
+def test_hung_run_of_an_external_caller_stays_a_notice():
+    scene = Scene()
+    scene.trigger(internal=False)
+    scene.wait(5 * DAY)
     assert scene.faults() == []
     assert scene.notices() == LATE
 
-    scene.wait(10 * MINUTE)
-    assert scene.active("report") == [waiting]
+
+def test_scheduled_run_of_a_job_that_has_succeeded_cannot_be_marked():
+    scene = after_a_success(replace(NIGHTLY, concurrency=ConcurrencyPolicy.FORBID))
+    scene.wait(2 * DAY)
+    assert "--notices" not in late(scene)[0].remedy
+    assert mark_worker(scene) == []
+    assert scene.faults() == LATE
+
+
+def test_mark_of_a_job_that_has_succeeded_covers_no_later_run():
+    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+    scene.succeed(scene.trigger())
+    with_marked_worker(scene)
+    later = scene.trigger()
+    assert_fault_after(scene, DAY)
+    assert late(scene)[0].subject == run_id_text(later)
+
+
+@pytest.mark.parametrize("key", [None, "customer"])
+def test_run_that_waits_for_the_slot_of_a_marked_worker_is_a_fault(key):
+    job = replace(JOB, number_parallel_job=9, number_parallel_per_key=1) if key else JOB
+    scene = with_marked_worker(Scene(jobs={"dump": job}), overrides=Overrides(concurrency_key=key))
+    scene.trigger(overrides=Overrides(concurrency_key=key))
+    assert_fault_after(scene, DAY)
+
+
+def test_mark_is_not_advised_if_it_would_leave_the_fault():
+    scene = Scene()
+    scene.trigger()
+    scene.wait(HOUR)
+    scene.trigger()
+    scene.wait(DAY)
+    assert scene.faults() == LATE
+    assert "--notices" not in late(scene)[0].remedy
+    assert mark_worker(scene) == []
+
+
+def test_run_is_not_late_while_it_waits_for_the_hold_on_a_slot_beside_a_worker():
+    jobs = {"dump": POOLED, "report": POOLED}
+    scene = with_marked_worker(Scene(jobs=jobs, pools=[("db", 2)], min_hold_seconds=[("db", 23 * HOUR)]))
+    scene.succeed(scene.trigger(job="report"))
+    waiting = scene.trigger(job="report")
+    scene.wait(2 * HOUR)
+    assert waiting in scene.state.queued
+    assert [each.job for each in scene.entries()] == ["dump"]
 
 
 def test_worker_beside_a_busy_slot_stays_a_notice():
     scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)})
-    scene.trigger()
-    scene.wait(2 * DAY)
+    with_marked_worker(scene)
     scene.trigger()
     scene.trigger()
     assert (scene.faults(), scene.notices()) == ([], LATE)
@@ -480,7 +520,8 @@ def test_worker_beside_a_busy_slot_stays_a_notice():
 @with_open_runs()
 def test_worker_that_an_external_caller_has_stopped_is_a_fault():
     scene = Scene((replace(WEEKLY, concurrency=ConcurrencyPolicy.REPLACE),))
-    scene.wait(4 * HOUR)
+    scene.wait(2 * DAY)
+    assert mark_worker(scene) == ["WorkLate"]
     scene.send(commands.CancelRun(scene.active()[0], False))
     assert_fault_after(scene, DAY)
 

@@ -91,6 +91,8 @@ class Job:
     """For the work of each item of a triggered group, that of all its items."""
     dismissals: list[float] = field(default_factory=list)
     notices_dismissed_at: float = -inf
+    marked_at: float = inf
+    """When an operator has marked it as a permanent worker."""
     repaired_at: float = -inf
     cancelled: dict[tuple[str, str | None, float | None], float] = field(default_factory=dict)
     """When an operator has cancelled a run, by its job, its work and its scheduled time."""

@@ -124,7 +124,7 @@ class Lateness:
                 yield from self._falling_behind(schedule)
         yield from self._waiting_triggers()
         for run in (*self.ledger.running, *self.ledger.between_attempts):
-            if not self._may_be_worker(run):
+            if self.now < self.job.marked_at:
                 is_sure = run.end == inf and self.ledger.schedule_of(run.piece) in (None, *self.ledger.schedules)
                 yield from self._late(run.piece, self._first_try(run).start, f"{run.id} runs", is_sure)
 
@@ -132,15 +132,6 @@ class Lateness:
         if "Requeue" not in self.ledger.keys or run.id in self.ledger.facts.made_up_runs:
             return run
         return next(each for each in self.ledger.runs if each.piece == run.piece)
-
-    def _may_be_worker(self, run):
-        is_known = self.ledger.successes and self.ledger.schedule_of(run.piece) in self.ledger.schedules
-        return not (is_known or any(each.ledger.has_queue for each in self.rivals))
-
-    def _awaits_next_try(self, run):
-        if not self.ledger.has_failed(run) or run in self.ledger.final_failures[0]:
-            return False
-        return self.now < self.ledger.facts.after_outages(run.end, 0) + self.delay + SLACK
 
     @cached_property
     def _progress(self):
@@ -152,19 +143,18 @@ class Lateness:
     def _owed(self, schedule):
         ledger, owed = self.ledger, self.ledger.owed(schedule)
         runs, shown = ledger.runs_for(schedule), ledger.not_hidden(schedule, owed)
-        may_be_worker = any(self._may_be_worker(run) for run in runs if run.end == inf)
-        if may_be_worker and not any(ledger.has_failed(run) or run.id in ledger.facts.cancelled_runs for run in runs):
+        is_marked = self.job.marked_at <= self.now
+        if is_marked and ledger.running and not any(map(ledger.has_failed, runs)):
             return
-        may_be_worker |= any(self._may_be_worker(run) for run in runs[-1:] if self._awaits_next_try(run))
-        if schedule.policy == "Replace" and not ledger.successes:  # a worker's work stops only with its last run
-            may_be_worker |= any(self.now - run.end < self.usual(schedule).upper + DAY + SLACK for run in runs)
+        # A worker's work stops only with its last run.
+        may_be_restarted = is_marked and any(self.now - run.end < DAY + SLACK for run in runs)
         for time in sorted({*owed[:1], *shown[:1]}):
             # A group counts from the progress of its items, unless a later run waits too.
             is_single_group = self.job.members and max(ledger.queued(schedule), default=time) <= time
             piece, since = Piece(schedule.name, time), max(time, self._progress) if is_single_group else time
             sure, possible = self._waits(piece, since)
             is_active = any(run.piece == piece for run in ledger.running)  # then the run itself is judged
-            is_sure = time in shown and not (may_be_worker or is_active)
+            is_sure = time in shown and not (may_be_restarted or is_active)
             excused = [*self.pauses(schedule), *(() if ledger.was_missed(schedule, time) else sure)]
             yield from self._late(piece, since, f"{schedule.name} is owed", is_sure, excused, possible)
 
@@ -189,12 +179,3 @@ class Lateness:
             since = max(waiting[piece.work], self._progress)
             sure, possible = self._waits(piece, since)
             yield from self._late(piece, since, "triggered runs wait", True, [*self.pauses(None), *sure], possible)
-
-    def possible_workers(self):
-        """When each program that may be a worker has used up its usual time and the grace."""
-        ledger = self.ledger
-        for run in ledger.running:
-            schedule = ledger.schedule_of(run.piece)
-            if schedule in (None, *ledger.schedules) and self._may_be_worker(run):
-                since = min([run.start, *(ledger.owed(schedule) if schedule else ())])
-                yield self._late_at(run.piece, Bounds(since, since)).lower

@@ -49,7 +49,7 @@ def _may_be_closed(judge, since):
     job = judge.job
     pauses = (span for each in job.schedules for span in each.pauses)
     was_cancelled = any(run.id in judge.facts.cancelled_runs and run.end >= since for run in judge.runs)
-    was_dropped = job.dismissed_at >= since or job.removed_at <= judge.now
+    was_dropped = job.dismissed_at >= since or min(job.removed_at, job.marked_at) <= judge.now
     lacks_success = not any(run.end >= since for run in judge.successes)
     was_paused = any(each.end >= since for each in pauses)
     return was_cancelled or was_dropped or judge.missing.items or was_paused or lacks_success

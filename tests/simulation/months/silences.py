@@ -88,11 +88,5 @@ def may_have_notice(judge, kind):
         "QueuePaused": [each for each in job.pauses if each.is_planned],
         "PoolPaused": [each for each in job.pool_pauses if each.is_planned],
     }
-    if kind == "WorkLate":
-        never_succeeded = {each.name for each in job.programs} - {run.job for run in judge.successes}
-        if judge.findings[kind] and never_succeeded:  # it may be a worker that has just stopped, or a group's member
-            return True
-        times = judge.lateness.possible_workers()
-    else:
-        times = (each.start + DAY for each in pauses.get(kind, ()) if judge.now in each)
+    times = (each.start + DAY for each in pauses.get(kind, ()) if judge.now in each)
     return any(job.notices_dismissed_at - SLACK < time < judge.now + SLACK for time in times)

@@ -169,7 +169,7 @@ def steady(author, world):
 
 @healthy
 def long_runs(author, world):
-    """Each takes over a day, and so does the very first."""
+    """Each takes over a day. So does the very first, which is therefore a fault until it ends."""
     overlapping = {"Allow": {"NumberParallelJob": 2}, "Forbid": {}}
     policy, takes = author.choose(*overlapping), (30 * HOUR, 40 * HOUR)
     author.job(author.schedule(NIGHTLY, policy), takes=takes, Image="work", **overlapping[policy])
@@ -212,15 +212,18 @@ def waits_for_long_runs(author, world):
 
 @healthy
 def workers(author, world):
-    """One is triggered, and a schedule keeps the other alive."""
+    """One is triggered, and a schedule keeps the other alive. Each is a fault until an operator marks it."""
     triggered = author.job(Image="work")
     world.trigger(triggered)
     yield HOUR
     world.behave(triggered, FOR_EVER)
     world.trigger(triggered)
     kept = author.schedule(author.choose(FOUR_A_DAY, NIGHTLY), author.choose("Forbid", "Replace"))
-    author.job(kept, suffix="-kept", takes=FOR_EVER, Image="work")
-    yield author.days(5, 8)
+    restarted = author.job(kept, suffix="-kept", takes=FOR_EVER, Image="work")
+    yield author.days(2.5, 4)
+    world.mark_worker(triggered)
+    world.mark_worker(restarted)
+    yield author.days(3, 4)
 
 
 @healthy
@@ -229,7 +232,7 @@ def dismissed_notices(author, world):
     world.trigger(worker)
     world.pause_schedule(paused, paused.schedules[0], True)
     yield author.days(1.5, 3)
-    world.dismiss(worker)
+    world.mark_worker(worker)
     world.dismiss(paused)
     yield 3 * DAY
     world.pause_schedule(paused, paused.schedules[0], False)
@@ -382,7 +385,7 @@ def frequent_job_hangs(author, world):
 
 @mishap
 def first_run_hangs(author, world):
-    """Under `Forbid` nothing waits for it, so it could be a permanent worker."""
+    """Under `Forbid` nothing waits for it, and no success says how long it should take."""
     jobs = [
         author.job(author.schedule(NIGHTLY, policy), suffix=suffix, takes=FOR_EVER, Image="work")
         for policy, suffix in (("Allow", ""), ("Forbid", "-forbid"))

@@ -20,7 +20,7 @@ from tests.simulation.months.world import World
 SEEDS = range(2)
 FURTHER_SEEDS = range(2, 30)
 ONE_OF_TEN = [0, *(pytest.param(n, marks=pytest.mark.release_check) for n in range(1, 10))]
-WITH_NOTICES = {"long_runs", "workers", "dismissed_notices", "long_planned_pause", "paused_and_edited"}
+WITH_MESSAGES = {"long_runs", "workers", "dismissed_notices", "long_planned_pause", "paused_and_edited"}
 
 inspected_once = cache(inspected)
 
@@ -53,7 +53,7 @@ def test_seeds_have_every_kind_of_message():
     expected = [
         *product(("Began", "Ongoing", "Resolved"), kinds),
         *product(["Closed"], ("RunFailed", "WorkLate")),
-        *product(["Notices"], ("WorkLate", "SchedulePaused")),
+        ("Notices", "SchedulePaused"),
         *product(["named"], ("pause", "planned pause", "hang", "first hang", "blocked", "undone", "missing")),
         *("caught up", "first failures", "counted failures", "doubled", "after a quiet day"),
     ]
@@ -85,7 +85,7 @@ def test_growing_failures_are_sent_soon_and_steady_ones_rarely(case, seed):
 @pytest.mark.parametrize("seed", ONE_OF_TEN)
 def test_healthy_months_send_nothing(seed):
     """A long pause is a fault, and so is the failure of a stranger's run. The last lines show that it can send."""
-    names = {each.__name__ for each in HEALTHY} - {"paused_queue", "strangers_schedule"} - WITH_NOTICES
+    names = {each.__name__ for each in HEALTHY} - {"paused_queue", "strangers_schedule"} - WITH_MESSAGES
     if seed == 0:  # it alone would triple the time in CI
         names.remove("steady")
     world = World(seed, start_of(seed))

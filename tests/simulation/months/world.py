@@ -187,9 +187,11 @@ class World:
         job.dismissals.append(self.now)
         job.notices_dismissed_at = self.now
 
-    def dismiss_notices(self, job):
-        self.command(job, f"slimjobs dismiss --notices {job.name}")
-        job.notices_dismissed_at = self.now
+    def mark_worker(self, job):
+        """Nothing is marked if an outage has killed the run, or has kept it from starting a day ago."""
+        if "WorkLate" in (each.kind for each in self.clients["operator"].dismiss_notices(job.name)):
+            self.note(job, "is marked as a worker")
+            job.marked_at = job.notices_dismissed_at = self.now
 
     def missing(self, viewer="admin", **query):
         page = self.clients[viewer].request("GET", f"/missing?{urlencode({**query, 'limit': 1000})}").body

@@ -418,7 +418,7 @@ class Operations(ClientBase):
         return self._dismiss_job(job, arguments.dismissal_body(reason))
 
     def dismiss_notices(self, job: str, *, reason: str | None = None) -> Dismissal:
-        """Mark a job's day-old notices as intended, and return them. No work is given up."""
+        """Mark a job's day-old notices and its permanent worker as intended, and return them. No work is given up."""
         return self._dismiss_job(job, {"Notices": True, **(arguments.dismissal_body(reason) or {})})
 
     def _dismiss_job(self, job: str, body: dict[str, object] | None) -> Dismissal:

@@ -83,7 +83,7 @@ def pause_for_a_week(service):
 
 @pytest.mark.parametrize(
     ("cause", "kind"),
-    [(start_worker, "WorkLate"), (add_paused_schedule, "SchedulePaused"), (pause_for_a_week, "QueuePaused")],
+    [(add_paused_schedule, "SchedulePaused"), (pause_for_a_week, "QueuePaused")],
 )
 def test_notice_is_sent_daily_until_it_is_dismissed(service, cause, kind):
     cause(service)
@@ -98,7 +98,10 @@ def test_notice_is_sent_daily_until_it_is_dismissed(service, cause, kind):
 def test_restarted_worker_causes_no_message_until_its_job_has_succeeded(service, command):
     run = start_worker(service)
     service.advance(1.5 * DAY)
-    assert run.id in command("dismiss report").err
+    assert "if it is a permanent worker: slimjobs dismiss --notices report" in command("status", 1).out
+    assert run.id in command("dismiss --notices report").err
+    command("status")
+    assert messages_within(service, 0.1) == [{"Ended": ["WorkLate"]}]
     command(f"cancel {run}")
     restarted = command(f"retry {run}").out
     assert messages_within(service, 3) == []
@@ -107,4 +110,4 @@ def test_restarted_worker_causes_no_message_until_its_job_has_succeeded(service,
     service.client.trigger("report")
     service.advance(60)
     start_worker(service)
-    assert messages_within(service, 1.5) == [{"Notices": ["WorkLate"]}]
+    assert messages_within(service, 1.5) == [{"Began": ["WorkLate"]}]

@@ -66,7 +66,7 @@ def _awaits_run(comparison: Comparison, row: ReportedFault) -> bool:
     dismissed_at = last_dismissal(state, row.job) or -1
     if version is None or dismissed_at >= seen_at:
         return False
-    if row.kind == AttentionKind.WORK_LATE and intended.is_marked(state, row.job, row.kind, seen_at):
+    if row.kind == AttentionKind.WORK_LATE and intended.is_marked(state, row.job, row.kind, 0):
         return False
     queue = state.queues[version.name]
     active = filter(None, map(state.active.get, queue.holders))
@@ -106,6 +106,8 @@ def closure(comparison: Comparison, fault: AnyFault) -> Closure | None:
             return _of_given_up(comparison, given_up)
         if _has_new_missing_work(comparison, fault):
             return Closure("the job has missing work", f"slimjobs missing {job}")
+    if fault.kind == AttentionKind.WORK_LATE and intended.is_marked(state, job, fault.kind, 0):
+        return Closure("it is marked as a permanent worker", history_command(job))
     return None if _has_succeeded(state, fault) else Closure("no run has succeeded since", history_command(job))
 
 

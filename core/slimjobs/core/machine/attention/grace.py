@@ -48,7 +48,7 @@ class Late(NamedTuple):
     """The schedule that was due at `since`, and has no success for that time; None if only the run is late."""
     is_fault: bool = False
     may_be_worker: bool = False
-    """Whether it is a notice only because the run may be a permanent worker."""
+    """Whether an operator can mark it as a permanent worker, and has not done so."""
 
 
 class Moment(msgspec.Struct, frozen=True):

@@ -23,7 +23,7 @@ class AttentionItem(NamedTuple):
     schedule: ScheduleId | None = None
     """The schedule that was skipped or is paused."""
     may_be_worker: bool = False
-    """Whether this late work is a notice only because its run may be a permanent worker."""
+    """Whether marking the job as a permanent worker would end the alerts about this late work."""
     missing: Summary | None = None
     """For missing work. Without a `total` all of it is paused, and the item is not listed."""
 

@@ -1,6 +1,7 @@
 """Selects the entries that may be intended: possible workers, paused schedules, and pauses with a declared end.
 
-Each of them may also be a mistake that stops work. So alerts send it as a notice once it has lasted a day.
+Each of them may also be a mistake that stops work. So alerts send it as a notice once it has lasted a day. A possible
+worker is sent as a fault instead, unless an external caller has started it.
 """
 
 from __future__ import annotations
@@ -20,16 +21,15 @@ LASTING_MS: Final = intended.MIN_AGE_MS
 
 def lasting_since(state: State, item: AttentionItem) -> int | None:
     """The time (Unix ms) from which the item's age counts. None if it is no such entry, or was dismissed."""
+    if item.may_be_worker:
+        return item.at
     since = _since(state, item)
     return None if since is None or intended.is_marked(state, item.job, item.kind, since) else since
 
 
 def _since(state: State, item: AttentionItem) -> int | None:
-    match item.kind:
-        case AttentionKind.SCHEDULE_PAUSED if item.schedule is not None:
-            return None if state.schedules.by_id[item.schedule].author is Author.EXTERNAL else item.at
-        case AttentionKind.WORK_LATE if item.may_be_worker:
-            return item.at
+    if item.kind == AttentionKind.SCHEDULE_PAUSED and item.schedule is not None:
+        return None if state.schedules.by_id[item.schedule].author is Author.EXTERNAL else item.at
     restriction = restriction_of(state, item)
     return None if restriction is None or restriction.until is None else restriction.since
 

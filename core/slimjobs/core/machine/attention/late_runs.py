@@ -12,7 +12,7 @@ from slimjobs.core.machine.attention.grace import (
     schedule_pauses,
 )
 from slimjobs.core.machine.attention.waits import Waits
-from slimjobs.core.machine.attention.workers import as_worker, may_be_worker
+from slimjobs.core.machine.attention.workers import as_possible_worker, may_be_worker
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Queue, QueuedRun, Run, State, queued_numbers, unpack_queued, waiting_since
@@ -38,7 +38,7 @@ def late_queued(moment: Moment, waits: Waits, queue: Queue, run: RunId, due_at: 
     queued = unpack_queued(moment.state.queued[run])
     late = _late_run(moment, queue, run, queued, _queued_since(moment, waits, run, due_at))
     if late is not None and queued.is_delayed and may_be_worker(moment, queue, run, queued):
-        return as_worker(late)
+        return as_possible_worker(moment, queue, late, is_external=bool(queued.external))
     return late
 
 

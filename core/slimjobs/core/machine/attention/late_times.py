@@ -30,7 +30,7 @@ from slimjobs.core.machine.attention.grace import (
 from slimjobs.core.machine.attention.late_runs import late_queued
 from slimjobs.core.machine.attention.pace import DAY_MS
 from slimjobs.core.machine.attention.waits import Waits
-from slimjobs.core.machine.attention.workers import as_worker, may_restart_worker
+from slimjobs.core.machine.attention.workers import as_possible_worker, may_restart_worker
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Queue, State
@@ -115,7 +115,7 @@ def _judge_unmet(
     else:
         late = _judge_time(moment, queue, schedule, since, run)
     if late is not None and may_restart_worker(moment, queue, schedule, unmet[-1], run):
-        return as_worker(late)
+        return as_possible_worker(moment, queue, late)
     return late
 
 

@@ -11,6 +11,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.grace import Late, moment_of
@@ -64,6 +66,8 @@ class LateEntries:
         self._remedies = Remedies(state, viewer, kept_since)
         self._described: dict[str, AttentionEntry] = {}
         """By job, the entry of the worst work, if an earlier step has found that work."""
+        self._beyond_marks: set[str] = set()
+        """The jobs with a fault that marking them as a permanent worker would not end."""
 
     def items(self, others: Iterable[AttentionEntry], budget: StepBudget) -> Iterator[AttentionItem | None]:
         """An item for each late job, sorted by name. `others` are the caller's other entries, which may explain one."""
@@ -72,9 +76,10 @@ class LateEntries:
             return  # the watch has failed, so no run can start or end. A caller with a role sees that as a problem
         worst = yield from self._find_by_job(others, budget)
         for late in sorted(worst, key=lambda late: late.job):
-            describe = partial(self._entry, late)
+            may_be_worker = late.may_be_worker and late.job not in self._beyond_marks
+            describe = partial(self._entry_of_worker if may_be_worker and late.is_fault else self._entry, late)
             item = AttentionItem(AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe)
-            yield item._replace(may_be_worker=late.may_be_worker)
+            yield item._replace(may_be_worker=may_be_worker)
 
     def _find_by_job(self, others: Iterable[AttentionEntry], budget: StepBudget) -> Steps[Collection[Late]]:
         """Returns the most serious late work of each job."""
@@ -85,6 +90,8 @@ class LateEntries:
                 self._described = {job: self._entry(each) for job, each in worst.items()}
                 yield
                 continue
+            if late.is_fault and not late.may_be_worker:
+                self._beyond_marks.add(late.job)
             is_worse = late.job not in worst or self._seriousness(late) > self._seriousness(worst[late.job])
             if not is_worse or late.job in explained:
                 continue
@@ -94,8 +101,8 @@ class LateEntries:
         return worst.values()
 
     def _seriousness(self, late: Late) -> tuple[bool, bool, bool, int]:
-        """Faults are the worst, and then possible workers. Among equals, a known cause wins, and then the oldest."""
-        return late.is_fault, late.may_be_worker, late.run in self._reasons, -late.since
+        """Faults are the worst, then notices that alerts send. Among equals, a known cause wins, then the oldest."""
+        return late.is_fault, late.is_fault or late.may_be_worker, late.run in self._reasons, -late.since
 
     def _may_see(self, late: Late) -> bool:
         if late.schedule is not None and not access.may_use_job(self._state, self._viewer, Right.READ, late.job):
@@ -116,6 +123,11 @@ class LateEntries:
         names = state.depends_on(queued_numbers(packed).definition, unpack_queued(packed).overrides)
         known = filter(None, map(state.dependencies.get, names))
         return any(not each.ready and self._now_ms - each.since >= DEPENDENCY_WAIT_MS for each in known)
+
+    def _entry_of_worker(self, late: Late) -> AttentionEntry:
+        entry = self._entry(late)
+        mark = f"if it is a permanent worker: slimjobs dismiss --notices {late.job}"
+        return replace(entry, remedy=f"{entry.remedy}; {mark}")
 
     def _entry(self, late: Late) -> AttentionEntry:
         if late.job in self._described:

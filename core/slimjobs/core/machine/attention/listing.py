@@ -116,9 +116,10 @@ def _with_alias(state: State, entry: AttentionEntry, viewer: Rights) -> Attentio
 def notices_to_dismiss(
     state: State, command: DismissJob, holdups: Holdups | None, now_ms: int, kept_since: int
 ) -> tuple[AttentionEntry, ...]:
-    """The job's day-old notices that are not yet marked as intended, as the caller sees them.
+    """The job's day-old pauses and possible workers that are not yet marked as intended, as the caller sees them.
 
-    They include those that alerts still hold back for the hour after an outage.
+    They include those that alerts still hold back for the hour after an outage. Only `--notices` marks a worker:
+    whoever gives up a job's failures does not say that its hung run is meant to go on.
     """
 
     def is_lasting(item: AttentionItem) -> bool:
@@ -130,7 +131,7 @@ def notices_to_dismiss(
     of_queues = map(item_of, at_once(of_state.of_queues()))
     # The search judges every owing schedule. A worker has a run, or a schedule that restarts it.
     restarts = (owed.has(Cause.OVERLAP, Cause.INTERRUPTED) for _, owed in owing_schedules(state, command.job))
-    may_have_worker = state.jobs.get(command.job) or any(restarts)
+    may_have_worker = command.only_notices and (state.jobs.get(command.job) or any(restarts))
     workers = of_state.late_work(Holdups(holdups.reasons if holdups else ()), ()) if may_have_worker else ()
     may_read = access.may_use_job(state, command.rights, Right.READ, command.job)
     items = chain(of_queues, schedule_items(state, paused if may_read else (), now_ms, UNLIMITED), workers)

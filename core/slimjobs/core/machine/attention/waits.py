@@ -16,13 +16,13 @@ from collections.abc import Iterable
 from functools import cache, partial
 from typing import Final
 
-from slimjobs.core.machine.attention.grace import Moment, is_restricted
+from slimjobs.core.machine.attention.grace import Moment
 from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues.holds import count_holds
 from slimjobs.projections.queues.slots import is_pool_full, pool_holders
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import Queue, QueuedNumbers, QueuedRun, Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.state import Queue, QueuedNumbers, QueuedRun, State
 
 SLOW_JOB_MS: Final = HOUR_MS
 """A job with a longer usual time gives more time to a backlog behind it. A backlog's grace covers quicker jobs."""
@@ -58,28 +58,6 @@ class Waits:
             dependency = state.dependencies.get(name)
             times.append(0 if dependency is None else dependency.since)  # 0: it is not known to have ever been ready
         return min(times)
-
-    def blockers(self, runs: Iterable[RunId]) -> set[RunId]:
-        """The overstaying runs behind which these queued runs are stalled."""
-        state = self._moment.state
-        needed: set[SlotsOfKey] = set()
-        for run in runs:
-            numbers = queued_numbers(state.queued[run])
-            queued = unpack_queued(state.queued[run])
-            if not queued.is_delayed and not is_restricted(self._moment, state.queue_of(numbers.definition)):
-                needed.update(_full_slots(state, numbers, queued))
-        stalled = ((slots, key) for slots, key in needed if self._is_stalled(slots, key))
-        return {holder for slots, key in stalled for holder in _holders(state, slots, key)}
-
-    def blocks_its_key(self, run: Run) -> bool:
-        """Whether queued runs with the concurrency key of this active run are stalled behind it.
-
-        Runs with other keys pass them, so they can be anywhere in the queue. A look at its first run would miss them.
-        """
-        queue = self._moment.state.queue_of(run.definition)
-        key = run.overrides.concurrency_key
-        is_key_awaited = key is not None and queue.keys.blocked(queue.lanes, only_key=key) > 0
-        return is_key_awaited and self._last_progress_in(queue, key) < self._moment.now_ms
 
     def last_outcome_around(self, queue: Queue) -> int:
         """When a run of this queue, or of a job that shares a pool with it, last succeeded or failed."""

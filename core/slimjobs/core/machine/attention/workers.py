@@ -1,4 +1,14 @@
-"""Tells whether late work may be a permanent worker, which looks like a hung run. It is then only a notice."""
+"""Tells which late work an operator can mark as a permanent worker, and applies that mark.
+
+A worker looks like a hung run, so it becomes a fault like any other. `dismiss --notices JOB` turns it into a notice:
+
+    Mon 09:00  a consumer is started
+    Tue 09:00  a fault, whose remedy names that command
+    Tue 09:30  Ada runs the command                       a notice, which no alert sends
+    Fri 12:00  she restarts the consumer                  the mark holds, since the job has never succeeded
+
+A run that waits for the worker's slot is judged like any queued run, and no mark covers it.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +21,22 @@ from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Queue, QueuedRun, Run
 from slimjobs.projections.views import RunStatus
+from slimjobs.projections.work import intended
 from slimjobs.projections.work.unmet import Cause, Unmet
 
 WORKER_RESTART_MS: Final = DAY_MS
 """A worker that has stopped is expected to be restarted within this time. After that, its work is simply late."""
 
 
-def as_worker(late: Late) -> Late:
-    return late._replace(is_fault=False, may_be_worker=late.is_fault)
+def as_possible_worker(moment: Moment, queue: Queue, late: Late, *, is_external: bool = False) -> Late:
+    """It is a notice if it is marked, or if an external caller has started it, who could cause faults at will."""
+    if not late.is_fault:
+        return late
+    # A job that has succeeded normally ends. Its mark therefore covers only the runs that the operator has seen.
+    began_at = late.since if moment.pace.has_succeeded(queue) else 0
+    if intended.is_marked(moment.state, late.job, intended.WORKER, began_at):
+        return late._replace(is_fault=False)
+    return late._replace(is_fault=not is_external, may_be_worker=True)
 
 
 def may_be_worker(moment: Moment, queue: Queue, run_id: RunId, run: Run | QueuedRun) -> bool:

@@ -21,7 +21,7 @@ _ITEM_ID: Final = re.compile(rf"{options.RUN_ID.pattern}(-[1-9][0-9]*)?")
 
 @click.command()
 @click.argument("target", metavar="JOB[/ID]")
-@click.option("--notices", is_flag=True, help="Only mark the job's day-old notices as intended; give up no work.")
+@click.option("--notices", is_flag=True, help="Mark a permanent worker and old pauses as intended; give up no work.")
 @click.option("--reason", help="Why, such as a ticket's number; shown in `changes` and by `show`.")
 @options.client_options
 def dismiss(target: str, notices: bool, reason: str | None, url: str, as_json: bool) -> None:
@@ -32,9 +32,11 @@ def dismiss(target: str, notices: bool, reason: str | None, url: str, as_json: b
     JOB/ID gives up one item of that list, or the item of a failed run. JOB/SCHEDULE, with an id or alias, gives up the
     items of that schedule. The queued retries and make-ups of the dismissed items are cancelled.
 
-    With JOB alone, alerts also stop sending its notices that are a day old: a run that may be a permanent worker, a
-    paused schedule, and a pause or limit with an end. Each is printed. That lasts until the worker's job succeeds, or
-    the pause ends. With --notices, nothing else is dismissed.
+    With JOB alone, alerts also stop sending its notices that are a day old: a paused schedule, and a pause or
+    limit with an end. Each is printed. That lasts until the pause ends.
+
+    --notices marks these too, and gives up no work. It also marks a run that is a day late as a permanent worker, which
+    ends its fault until the job succeeds.
 
     No running run is stopped. A run that hangs stays listed until it ends. A job without a success within
     ExpectSuccessSeconds stays listed until it succeeds.

@@ -69,7 +69,7 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @event_part(
     archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command "
-    "schedule failing_schedules make_up_command dismiss_command further_schedules began_at"
+    "schedule failing_schedules make_up_command dismiss_command further_schedules began_at late_count deadline"
 )
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
@@ -77,6 +77,7 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(9, "make_up_command", optional=True)
 @added(11, "dismiss_command", "further_schedules", optional=True)
 @added(TEAMS_LEVEL, "began_at", optional=True)
+@added(12, "late_count", "deadline", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -112,6 +113,9 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Like `schedule`, for a few more."""
     began_at: int | None = None
     """Tells this fault from earlier and later ones with the same key. None for a notice."""
+    late_count: int = 0
+    deadline: int | None = None
+    """These two are as in `GET /attention`."""
 
 
 @event_part(archive="count listed")
@@ -125,12 +129,13 @@ class FaultList(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @event_part(
     archive="key kind job text nodes schedule ended_at has_returned failing_schedules peak_failures peak_at seen_at "
-    "began_at heard_by outcome"
+    "began_at heard_by outcome deadline"
 )
 @added(FAULTS_LEVEL)
 @added(GROWTH_LEVEL, "failing_schedules", "peak_failures", "peak_at")
 @added(11, "seen_at", optional=True)
 @added(TEAMS_LEVEL, "began_at", "heard_by", "outcome", optional=True)
+@added(12, "deadline", optional=True)
 class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What is remembered of a `Fault` until a day after its end, or an hour if it has no job."""
 
@@ -160,6 +165,8 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The webhooks that must still hear of its end. None: not recorded."""
     outcome: FaultOutcome | None = None
     """How it has ended, while `heard_by` has a webhook that had no room for that message."""
+    deadline: int | None = None
+    """The latest missed `DoneBy` that a message has reported."""
 
     @property
     def is_held_back(self) -> bool:

@@ -452,5 +452,13 @@ EVENTS: tuple[Event, ...] = (
         faults.FaultList(),
         faults.FaultList(),
     ),
+    faults.FaultsChanged(("ops",), (faults.ReportedFault("key", "WorkLate", "fib", "", deadline=AT),)),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        faults.FaultList(1, (faults.Fault("key", "WorkLate", "fib", "late", late_count=2, deadline=AT),)),
+        faults.FaultList(),
+        faults.FaultList(),
+    ),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -16,6 +16,8 @@ Take a triggered job that is flaky, and no other fault:
 
 A fault stays open until its end is sent. A fault without a job, such as a full disk, is never held back, and its row
 is kept only for an hour. If it returns within that hour, `conditions` delays its next end instead.
+
+A missed deadline is never held back. If its job's fault is still open, that fault begins again, with the same id.
 """
 
 from __future__ import annotations
@@ -46,6 +48,12 @@ END_DELAY_MS: Final = HOUR_MS
 
 WAIT_FOR_RETRY_MS: Final = MINUTE_MS
 """People cancel a hung run and then retry it. A message between these two commands would advise a second retry."""
+
+NEXT_DEADLINE_MS: Final = HOUR_MS
+"""While a fault is open, further missed deadlines are sent no sooner than this after the one that was reported last.
+
+So each miss of an hourly or a nightly job is sent at once, but a stream of late triggers sends one message an hour.
+"""
 
 
 def forgotten_at(comparison: Comparison, row: ReportedFault) -> float:
@@ -92,6 +100,8 @@ def with_released_faults(comparison: Comparison, steps: Sequence[Step], present:
 
 def _step_of_open_fault(comparison: Comparison, row: ReportedFault, present: Mapping[str, Sighting]) -> Step:
     sighting = present.get(row.key) if is_missing_work(row) else _due_sighting(comparison, row, present)
+    if sighting is not None and (sighting.deadline or 0) > (row.deadline or 0):
+        return _step_of_further_deadline(comparison, row, sighting)
     if sighting is not None:
         return Step(Move.GOES_ON, sighting, noted_row=_row_with_changed_nodes(row, sighting))
     if _goes_on(comparison, row, present) or not comparison.may_end(row):
@@ -102,10 +112,22 @@ def _step_of_open_fault(comparison: Comparison, row: ReportedFault, present: Map
         return Step(Move.GOES_ON, row, timer=gone)
     is_abandoned_late_work = row.kind == AttentionKind.WORK_LATE and closure(comparison, row) is not None
     retry_expected_by = comparison.after(gone.since, WAIT_FOR_RETRY_MS)
-    if is_abandoned_late_work and comparison.now_ms < retry_expected_by:
+    # Between two steps of a comparison, late work may move to a table that has been read already.
+    may_come_back = is_abandoned_late_work or row.deadline is not None
+    if may_come_back and comparison.now_ms < retry_expected_by:
         return Step(Move.GOES_ON, row, changes_at=retry_expected_by, timer=gone)
     send_at = comparison.after(gone.since, END_DELAY_MS)
     return ending(row, comparison.now_ms)._replace(send_at=send_at, timer=gone)
+
+
+def _step_of_further_deadline(comparison: Comparison, row: ReportedFault, sighting: Sighting) -> Step:
+    """A fault whose end is only waiting for a message to join has returned, and so need not wait."""
+    gone_ms = comparison.now_ms - comparison.timer(f"gone {row.key}").since
+    if row.deadline is not None and gone_ms < WAIT_FOR_RETRY_MS:
+        send_at = comparison.after(row.deadline, NEXT_DEADLINE_MS)
+        if comparison.now_ms < send_at:
+            return Step(Move.GOES_ON, sighting, changes_at=send_at)
+    return Step(Move.BEGINS, sighting, replace(row, text=row_of(sighting).text, deadline=sighting.deadline), send_at=0)
 
 
 def _row_with_changed_nodes(row: ReportedFault, sighting: Sighting) -> ReportedFault | None:
@@ -122,6 +144,8 @@ def _step_of_ended_fault(comparison: Comparison, row: ReportedFault, present: Ma
         return beginning(due, has_returned=True)
     if due is not None and row.kind in RESTRICTIONS:
         return beginning(due)  # a pause or a limit is not held back: it has had to last an hour to be due
+    if due is not None and due.deadline is not None:
+        return beginning(due)
 
     held = _held_back_step(comparison, row, due)
     if held is None:

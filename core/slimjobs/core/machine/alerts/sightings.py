@@ -54,6 +54,8 @@ class Sighting(NamedTuple):
     """Whether a webhook with these rights gets it, if that does not follow from its job."""
     describe_for: Callable[[Rights], AttentionEntry] | None = None
     """Like `describe`, if the entry depends on who reads it."""
+    deadline: int | None = None
+    """For late work: the latest `DoneBy` that it has missed."""
 
     def described_now(self) -> Sighting:
         """The same sighting, but its description no longer reads the state, which may change before the next step."""

@@ -111,4 +111,4 @@ def row_of(fault: AnyFault) -> ReportedFault:
     text = entry.text
     if len(text) > ROW_TEXT_LENGTH:
         text = f"{text[:ROW_TEXT_LENGTH]}..."
-    return ReportedFault(fault.key, fault.kind, fault.job, text, entry.nodes, fault.schedule)
+    return ReportedFault(fault.key, fault.kind, fault.job, text, entry.nodes, fault.schedule, deadline=fault.deadline)

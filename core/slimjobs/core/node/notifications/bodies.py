@@ -90,6 +90,10 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     """How many of the job's schedules have a failure that is not settled, if any have."""
     make_up_command: str | UnsetType = UNSET
     """Makes up for all that the job's schedules owe, if several of them need a run."""
+    late: int | UnsetType = UNSET
+    """How many pieces of work have missed the job's `DoneBy`, if any have."""
+    deadline_timestamp: int | UnsetType = UNSET
+    """The latest deadline that they have missed."""
 
 
 class FaultsData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):

@@ -209,6 +209,8 @@ class FaultMessage:
             alias=self._alias(fault) or UNSET,
             failing_schedules=fault.failing_schedules or UNSET,
             make_up_command=fault.make_up_command or UNSET,
+            late=fault.late_count or UNSET,
+            deadline_timestamp=fault.deadline or UNSET,
         )
         if (run := fault.failed_run) is None:
             return entry

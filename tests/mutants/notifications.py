@@ -74,7 +74,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "every-failure-is-the-first",
         "projections/notifications/run_folds.py",
-        " in wanted and not was_failing",
+        " in wanted and run.job not in before.failing",
         " in wanted",
         (f"{OVERDUE_TESTS}::test_entry_gets_the_recovery_of_what_it_reports",),
     ),

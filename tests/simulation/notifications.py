@@ -8,14 +8,25 @@ from random import Random
 
 import msgspec
 
+from slimjobs.core.machine.attention.missing_work import MissingWork
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.leader.notifier import NOTIFICATION_BYTES
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, NotifyOutcome, Subscription
 from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, NotificationDelivered, NotificationGivenUp
-from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunEnqueued, RunFailed, RunSucceeded
-from slimjobs.eventlog.events.schedules import MakeUpGivenUp, ScheduleSkipped, SkipReason
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
+from slimjobs.eventlog.events.runs import CANCELLED, FailuresExpired, RunDeleted, RunEnqueued, RunFailed, RunSucceeded
+from slimjobs.eventlog.events.schedules import (
+    JobDismissed,
+    MakeUpGivenUp,
+    ScheduleAdded,
+    ScheduleRemoved,
+    ScheduleSkipped,
+    SkipReason,
+)
+from slimjobs.projections.notifications.health import HOLD_BACK_LEVEL
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
 from slimjobs.projections.schedules.inputs import input_matcher
 from slimjobs.projections.work.queries import failed_schedules, is_held_by_pause
@@ -28,6 +39,7 @@ WEBHOOKS = ("ops", "chat")
 FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED, WAS_CANCELLED = JOB_OUTCOMES
 SUBSCRIPTIONS = (Subscription("ops", JOB_OUTCOMES), Subscription("chat", (FAILED,), output_lines=5))
 TIMEOUT_NS = 15 * SECOND
+MAY_GIVE_UP = RunDeleted | RunFailed | FailuresExpired | ScheduleAdded | ScheduleRemoved | JobDismissed
 
 
 class Receivers:
@@ -51,6 +63,7 @@ class Receivers:
         self._sent, self._received = {}, set()
         self._expected_seconds = rng.choice([[None], [None, 1, 2, 8]])
         self._lapses, self._lapses_owed, self._failing = LapseChecker(world.consistency.checked), Counter(), set()
+        self._unrecovered, self._lapsed, self._successes = set(), set(), []
         self._refusals = RefusalChecker(world.consistency.checked)
         for host in world.hosts.values():
             host.settings = msgspec.structs.replace(
@@ -106,7 +119,7 @@ class Receivers:
                     self._versions[number], self._current[name] = (name, definition.notify), definition.notify
                 case DefinitionRemoved(name):
                     del self._current[name]
-                    self._failing.discard(name)
+                    self._forget_trouble(name)
                 case RunEnqueued(run):
                     self._accepted[run], self._enqueued[run] = self._versions[event.definition], event
                     self._first_tries.setdefault(run, run)
@@ -138,12 +151,46 @@ class Receivers:
 
     def _succeeded(self, run, at):
         name, _ = self._accepted[run]
-        if name in self._failing and self._leaves_a_failure(run):
-            self._owe(run, (SUCCEEDED,))
-        else:
-            self._owe(run, (RECOVERED, SUCCEEDED) if name in self._failing | self._lapses.overdue else (SUCCEEDED,))
-            self._failing.discard(name)
+        self._successes.append(run)
+        if name in self._lapses.overdue:
+            self._lapsed.add(name)
+        if name in self._failing and not self._leaves_a_failure(run):
+            self._failing.remove(name)
         self._lapses.succeeded(name, at)
+
+    def after(self, record):
+        """Judge the successes of a record that was just applied, and follow the work that it has given up."""
+        while self._successes:
+            self._judge_success(self._successes.pop(0))
+        health = self._world.consistency.state.health
+        for name in sorted(self._unrecovered | self._lapsed):
+            has_lost_failure = name in self._unrecovered and not health.of(name).has_unrecovered_failure(name)
+            has_lost_lapse = name in self._lapsed and not health.of(name).is_lapse_held_back
+            if has_lost_failure or has_lost_lapse:
+                assert any(isinstance(each, MAY_GIVE_UP) for each in record.events), f"{name} has lost its recovery"
+                self._forget_trouble(name)
+
+    def _judge_success(self, run):
+        state = self._world.consistency.state
+        name, _ = self._accepted[run]
+        if name not in self._unrecovered | self._lapsed:
+            self._owe(run, (SUCCEEDED,))
+            return
+        if state.level < HOLD_BACK_LEVEL:
+            is_held_back = name in self._failing
+            self._lapsed.discard(name)
+        else:
+            missing = at_once(MissingWork(state, ADMINISTRATOR).summary(name))
+            is_held_back = bool(missing.total or missing.paused)
+            if self._enqueued[run].group is not None:  # its group's missing work may hold it back too
+                is_held_back |= name in state.health.of(name).held_back or state.health.of(name).is_lapse_held_back
+        self._owe(run, (SUCCEEDED,) if is_held_back else (RECOVERED, SUCCEEDED))
+        if not is_held_back:
+            self._forget_trouble(name)
+
+    def _forget_trouble(self, name):
+        for names in (self._failing, self._unrecovered, self._lapsed):
+            names.discard(name)
 
     def _leaves_a_failure(self, run):
         """Whether a schedule of the job has a failed time that this success does not settle."""
@@ -166,6 +213,7 @@ class Receivers:
         self._owe(run, (FAILED,) if name in self._failing else (FIRST_FAILURE, FAILED))
         if name in self._current:
             self._failing.add(name)
+            self._unrecovered.add(name)
 
     def _owe(self, run, outcomes):
         """Each webhook of the run is owed the first of these outcomes that it wants."""

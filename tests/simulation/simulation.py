@@ -112,6 +112,7 @@ class Simulation(Chaos):
         self.fault_alerts = FaultAlerts(self)
         self.receivers.subscribe()
         self.world.consistency.on_read = self._read
+        self.world.consistency.on_applied = self.receivers.after
         self._overdue: dict[ScheduleId, int] = {}
         self._last_trigger: Trigger | None = None
         self._fault_count = 0

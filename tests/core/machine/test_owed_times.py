@@ -10,8 +10,10 @@ from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from slimjobs.projections.notifications.tables import unpack_notification
+from slimjobs.projections.work.missing import has_missing_work
 from tests.core.machine.support.levels import with_open_runs
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
+from tests.support.work import lines_of
 
 ORDERS, USERS = plan("0 2 * * *", "orders"), plan("0 3 * * *", "users")
 FAILED, SKIPPED, LATE = [("RunFailed", "dump")], [("ScheduleSkipped", "dump")], [("WorkLate", "dump")]
@@ -133,7 +135,27 @@ def test_recovered_waits_for_the_other_failed_schedule():
     assert sent() == list(on)
 
 
-def test_paused_schedule_holds_back_no_recovery_and_owes_again_when_resumed():
+@pytest.mark.parametrize(("level", "outcomes"), [(11, [NotifyOutcome.RECOVERED]), (12, [])])
+def test_recovered_waits_for_a_failed_input_from_event_level_12_on(level, outcomes):
+    job = replace(JOB, notify=(Subscription("ops", (NotifyOutcome.RECOVERED,)),))
+    scene = Scene((), {"dump": job}, event_level=level)
+    scene.fail(scene.trigger("acme"))
+    scene.succeed(scene.trigger("globex"))
+    assert scene.faults() == FAILED
+    assert [unpack_notification(each).outcome for _, _, each in scene.state.notifications.pending_rows()] == outcomes
+
+
+def test_question_for_missing_work_costs_the_same_with_more_customers():
+    def lines(customers):
+        scene = Scene([plan("0 2 * * *", f"customer-{number}") for number in range(customers)])
+        scene.outage(12 * HOUR)
+        assert has_missing_work(scene.state, "dump")
+        return lines_of(lambda: has_missing_work(scene.state, "dump"))
+
+    assert lines(200) == lines(2)
+
+
+def test_paused_schedule_ends_the_failure_and_owes_again_when_resumed():
     scene = orders_failed()
     scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
     scene.succeed(scene.trigger("users"))

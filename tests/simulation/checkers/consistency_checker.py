@@ -52,6 +52,7 @@ class ConsistencyChecker:
         self.expired: set[RunId] = set()
         self.leaders: dict[Term, NodeId] = {}
         self.on_read: Callable[[Record], None] = lambda record: None
+        self.on_applied: Callable[[Record], None] = lambda record: None
         self.on_record: Callable[[Index, Record], None] = lambda index, record: None
         self._statuses: dict[RunId, tuple[list[Index], list[RunStatus | None]]] = {}
         self._chains: dict[Index, bytes] = {Index(0): CHAIN_START}
@@ -114,6 +115,7 @@ class ConsistencyChecker:
         self.audit_checker.read(record)
         self.on_read(record)
         apply(self.state, entry.index, entry.payload, record)
+        self.on_applied(record)
         if record.cause != causes.RECOVER:  # no leader has written it
             self.log_checker.assert_no_idle_slot(self.state)
         self.log_checker.assert_groups_match(self.state)

@@ -10,11 +10,20 @@ Take a job with `ExpectSuccessSeconds: 3600`:
 The time from 10:00 to 10:40 is a *lapse*. If `ExpectSuccessSeconds` was set after the last success, the deadline counts
 from then. If someone removes or raises that setting, or a clock reset puts the deadline in the future, the lapse ends
 without `JobRecovered`, since nothing has succeeded.
+
+A success ends a failure or a lapse, but the notification `Recovered` also needs all the job's work to be done:
+
+    09:00  Acme's invoice fails         the job is failing, and that invoice is missing
+    09:05  Globex's invoice succeeds    the job is no longer failing, but its recovery is *held back*
+    10:00  Acme's retry succeeds        nothing is missing, so this success is sent as `Recovered`
+
+Had somebody given Acme's invoice up instead, no `Recovered` would follow.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, insort
+from collections.abc import Callable
 from itertools import takewhile
 from typing import Final
 
@@ -26,6 +35,9 @@ from slimjobs.eventlog.events.notifications import JobOverdue, JobRecovered
 
 HEALTH_LEVEL: Final = 3
 """Below this event level, successes and failures of runs are not recorded here."""
+
+HOLD_BACK_LEVEL: Final = 12
+"""From this event level on, `Recovered` waits for all missing work. Before, it waited only for failed schedules."""
 
 FAILING_NAMES_KEPT: Final = 100
 """The most failing job names that are kept for one definition.
@@ -39,12 +51,13 @@ MAX_EVENTS_AT_ONCE: Final = 256
 
 
 @added(HEALTH_LEVEL)
+@added(HOLD_BACK_LEVEL, "held_back", "is_lapse_held_back")
 class JobHealth(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The health of one definition. Times are Unix ms, or -1 if there is none."""
 
     last_success: int = -1
     failing: tuple[str, ...] = ()
-    """The job names that have failed and not recovered. Only `Default` can have several, since it runs many names."""
+    """The job names whose failure no success has ended. Only `Default` can have several, since it runs many names."""
     expected_seconds: int = 0
     """The definition's `ExpectSuccessSeconds`; 0 without that setting."""
     expected_since: int = -1
@@ -53,6 +66,17 @@ class JobHealth(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The deadline that the job has missed, while it is overdue."""
     recovering_from: int = -1
     """The deadline that it had missed, from its next success until the leader has logged `JobRecovered`."""
+    held_back: tuple[str, ...] = ()
+    """The job names that have succeeded after a failure, but whose `Recovered` waits for missing work."""
+    is_lapse_held_back: bool = False
+    """The same for the end of a lapse."""
+
+    def has_unrecovered_failure(self, job: str) -> bool:
+        return job in self.failing or job in self.held_back
+
+    @property
+    def has_unrecovered_lapse(self) -> bool:
+        return self.is_overdue or self.is_lapse_held_back
 
     @property
     def is_overdue(self) -> bool:
@@ -126,8 +150,18 @@ class HealthTable:
         health = self.of(name)
         if health.is_overdue:
             health = replace(health, overdue_since=-1, recovering_from=health.overdue_since)
-        still_failing = tuple(each for each in health.failing if each != job)
-        self.put(name, replace(health, last_success=at, failing=still_failing))
+        self.put(name, replace(_without(health, job.__eq__), last_success=at))
+
+    def hold_back(self, name: str, job: str, before: JobHealth) -> None:
+        """Keep the recovery of `job` for a later success. `before` is the health before the present success."""
+        health = self.of(name)
+        held_back = (*health.held_back, job) if before.has_unrecovered_failure(job) else health.held_back
+        held_back = held_back[-FAILING_NAMES_KEPT:]
+        self.put(name, replace(health, held_back=held_back, is_lapse_held_back=before.has_unrecovered_lapse))
+
+    def give_up(self, name: str, is_given_up: Callable[[str], bool]) -> None:
+        """Forget the failures of these job names. No `Recovered` follows, and their next failure is a first one."""
+        self.put(name, _without(self.of(name), is_given_up))
 
     def fail(self, name: str, job: str) -> None:
         """Note that a run of `job` has failed for good."""
@@ -161,6 +195,13 @@ class HealthTable:
         at = removed.next_event_at
         if at is not None:
             del self._due[bisect_left(self._due, (at, name))]
+
+
+def _without(health: JobHealth, is_selected: Callable[[str], bool]) -> JobHealth:
+    """The health without the failures of these job names, and without a lapse that is held back."""
+    failing = tuple(job for job in health.failing if not is_selected(job))
+    held_back = tuple(job for job in health.held_back if not is_selected(job))
+    return replace(health, failing=failing, held_back=held_back, is_lapse_held_back=False)
 
 
 def _after_deadline_moved(health: JobHealth, at: int) -> JobHealth:

@@ -4,7 +4,7 @@ Take a job whose webhook has `On: [FirstFailure, Recovered]`:
 
     09:00  a run fails for good       the webhook gets `FirstFailure`
     10:00  the next run fails too     it gets nothing, because it has not asked for `Failed`
-    11:00  a run succeeds             it gets `Recovered`
+    11:00  a run succeeds             it gets `Recovered`, unless work is still missing (see `health`)
 
 Both failures are also counted in `faults`, from which the leader writes alerts. A run that gets another try is not
 reported here: only the last try is.
@@ -17,14 +17,15 @@ from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FailedRun
 from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, WorkOutcome
 from slimjobs.projections.notifications.deferred_failures import RunFailure
-from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
+from slimjobs.projections.notifications.health import HEALTH_LEVEL, HOLD_BACK_LEVEL, JobHealth
 from slimjobs.projections.notifications.parameters import aliases_to_send, values_to_send
 from slimjobs.projections.notifications.tables import MAX_REASON_LENGTH, Notification, RunEnding
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import failed_run_folds
+from slimjobs.projections.work import failed_run_folds, given_up_folds
 from slimjobs.projections.work.failed_runs import LIST_LEVEL, ONCE_LEVEL
 from slimjobs.projections.work.queries import has_failed_schedule
+lazy from slimjobs.projections.work.missing import has_missing_work
 
 
 def notify_of_end(state: State, run: Run, schedule: ScheduleId | None, *, is_deferred: bool) -> None:
@@ -56,6 +57,22 @@ def _update_health(state: State, definition: str, run: Run, before: JobHealth) -
     # A job may have many schedules, such as one for each customer. It has not recovered while one of them is failing.
     if run.job in before.failing and has_failed_schedule(state, run.job):
         state.health.fail(definition, run.job)
+    may_recover = before.has_unrecovered_failure(run.job) or before.has_unrecovered_lapse
+    if may_recover and state.level >= HOLD_BACK_LEVEL and _leaves_work_missing(state, run):
+        state.health.hold_back(definition, run.job, before)
+
+
+def _leaves_work_missing(state: State, success: Run) -> bool:
+    """A group stands for its items in the list. So for an item, the job of its group is asked too."""
+    if has_missing_work(state, success.job):
+        return True
+    if success.group is None or success.group not in state.active:
+        return False
+    group = state.groups[success.group]
+    if group.progress.failed:
+        return True
+    is_last_item = group.succeeded + 1 == group.total
+    return has_missing_work(state, state.active[success.group].job, done_by=success.group if is_last_item else None)
 
 
 def _outcome_to_report(
@@ -65,9 +82,8 @@ def _outcome_to_report(
 
     It is `FirstFailure` or `Recovered` if that applies and is wanted, and otherwise `Failed` or `Succeeded`.
     """
-    was_failing = run.job in before.failing
     if run.status is not RunStatus.SUCCEEDED:
-        is_first = NotifyOutcome.FIRST_FAILURE in wanted and not was_failing
+        is_first = NotifyOutcome.FIRST_FAILURE in wanted and run.job not in before.failing
         return NotifyOutcome.FIRST_FAILURE if is_first else NotifyOutcome.FAILED
     if NotifyOutcome.RECOVERED not in wanted:
         return NotifyOutcome.SUCCEEDED
@@ -75,13 +91,15 @@ def _outcome_to_report(
     # A webhook hears of a recovery from the trouble that it subscribes to. If it names neither kind, both count.
     wants_failures = NotifyOutcome.FAILED in wanted or NotifyOutcome.FIRST_FAILURE in wanted
     wants_overdue = NotifyOutcome.OVERDUE in wanted
-    is_failing = run.job in after.failing
+    was_failing = before.has_unrecovered_failure(run.job)
+    is_failing = after.has_unrecovered_failure(run.job)
+    has_lapse_ended = before.has_unrecovered_lapse and not after.is_lapse_held_back
     if wants_overdue and not wants_failures:
-        has_recovered = before.is_overdue
+        has_recovered = has_lapse_ended
     elif wants_failures and not wants_overdue:
         has_recovered = was_failing and not is_failing
     else:
-        has_recovered = (was_failing or before.is_overdue) and not is_failing
+        has_recovered = (was_failing or has_lapse_ended) and not is_failing
     return NotifyOutcome.RECOVERED if has_recovered else NotifyOutcome.SUCCEEDED
 
 
@@ -195,6 +213,7 @@ def _join_list(state: State, run: Run, failure: RunFailure) -> bool:
     if run.run in state.abandoned_runs:
         name = state.versions[run.definition].name
         failed_run_folds.note_unlisted(state, name, failure.run.run, WorkOutcome.GIVEN_UP)
+        given_up_folds.drop_recovery(state, run.job)
         return False
     if failure.schedule is None:
         return failed_run_folds.note_failure(state, run, failure.run.run, failure.run.ended_at)

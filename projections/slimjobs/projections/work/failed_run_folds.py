@@ -11,7 +11,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from itertools import chain
 
 from msgspec.structs import replace
@@ -373,6 +373,8 @@ def _give_up_positions(state: State, name: str, positions: list[int], reason: Gi
         entries = map(row.at, positions)
         named = (NamedWork(reason, None if each.is_dropped else each.run, work=each.work) for each in entries)
         given_up_folds.note(state, name, len(positions), named)
+        if positions and reason is not GivenUp.SUPERSEDED:  # if any success counts, that success is a recovery
+            _drop_recoveries(state, name, {row.at(each).name for each in positions})
         if reason is GivenUp.DISMISSED:  # the history has the dismissal
             if state.level >= ONCE_LEVEL:
                 state.dismissed_runs.update(dict.fromkeys(_queued_retries(state, name, map(row.at, positions))))
@@ -380,6 +382,14 @@ def _give_up_positions(state: State, name: str, positions: list[int], reason: Gi
         else:
             _remove(state, name, positions, WorkOutcome.GIVEN_UP)
         _drop_if_empty(state, name)
+
+
+def _drop_recoveries(state: State, name: str, name_digests: Container[bytes]) -> None:
+    """The list of `Default` has the work of many job names."""
+    health = state.health.of(name)
+    for job in (name, *health.failing, *health.held_back):
+        if identity.name_digest(job) in name_digests:
+            given_up_folds.drop_recovery(state, job)
 
 
 def _queued_retries(state: State, name: str, entries: Iterable[Failed]) -> Iterator[RunId]:

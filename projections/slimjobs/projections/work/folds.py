@@ -103,9 +103,7 @@ def _dismiss_failures(state: State, definition: str, dismissed: str) -> None:
     for outcome in outcomes.outcomes:
         if is_dismissed(outcome.job):
             outcomes.settle(outcome.run)
-    health = state.health.of(definition)
-    still_failing = tuple(job for job in health.failing if not is_dismissed(job))
-    state.health.put(definition, replace(health, failing=still_failing))
+    state.health.give_up(definition, is_dismissed)
 
 
 def _note_recorded(state: State, _: FailureUnlisted) -> None:

@@ -1,4 +1,4 @@
-"""Notes given-up work for the job's open faults (see `given_up`)."""
+"""Notes given-up work for the job's open faults (see `given_up`), and for its notification `Recovered`."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Final
 
 from slimjobs.eventlog.events.faults import FaultsChanged, failure_key
 from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.projections.notifications.health import HOLD_BACK_LEVEL
 from slimjobs.projections.state import State
 from slimjobs.projections.work.failed_runs import LIST_LEVEL, ONCE_LEVEL
 from slimjobs.projections.work.given_up import GivenUp, GivenUpWork, NamedWork
@@ -35,6 +36,24 @@ def note(state: State, job: str, count: int, named: Iterable[NamedWork], *, is_m
         new = [each for each in first if each.run is None or all(each.run != known.run for known in row.named)]
         row.count += count - (len(first) - len(new))
         row.named = (*row.named, *new)[:MAX_NAMED]
+
+
+def awaits_recovery(state: State, job: str) -> bool:
+    """Whether `drop_recovery` would change anything."""
+    version = state.definition_for(job)
+    if version is None or state.level < HOLD_BACK_LEVEL:
+        return False
+    health = state.health.of(version.name)
+    return health.has_unrecovered_failure(job) or health.is_lapse_held_back
+
+
+def drop_recovery(state: State, job: str) -> None:
+    """Missing work of this job was given up. The same holds for the jobs of its items, if it is a group."""
+    version = state.definition_for(job)
+    if version is not None and state.level >= HOLD_BACK_LEVEL:
+        state.health.give_up(version.name, job.__eq__)
+        for item in version.definition.group_of:
+            state.health.give_up(item, item.__eq__)
 
 
 def _note_for_counted_faults(state: State, key: str) -> None:

@@ -9,7 +9,7 @@ C is still running:
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import chain
 
 from slimjobs.projections.schedules.tables import Schedule
@@ -61,11 +61,16 @@ def failure_of(state: State, schedule: Schedule) -> Unmet | None:
 
 
 def has_failed_schedule(state: State, job: str) -> bool:
-    """Whether there are any `failed_schedules`.
+    """Whether there are any `failed_schedules`."""
+    return has_owing_schedule(state, job, lambda schedule: failure_of(state, schedule) is not None)
 
-    While a job is failing, the end of each of its runs asks this, and the job may have 10,000 schedules. So the search
-    begins with the schedule that it found last time. It goes on from the newest schedule to the oldest, because the
-    failure of the newest is usually the last to be settled.
+
+def has_owing_schedule(state: State, job: str, is_selected: Callable[[Schedule], bool]) -> bool:
+    """Whether one of the `owing_schedules` is selected.
+
+    Until a job has recovered, the end of each of its runs asks this, and the job may have 10,000 schedules. So the
+    search begins with the schedule that it found last time. It goes on from the newest schedule to the oldest, because
+    the work of the newest is usually the last to be done.
     """
     schedules = state.schedules
     owed_by_id = state.owed.by_id
@@ -76,7 +81,7 @@ def has_failed_schedule(state: State, job: str) -> bool:
     tried_first = [last_found] if last_found is not None and last_found in ids_of_job else []
     search_order = chain(tried_first, reversed(ids_of_job))
     for schedule_id in filter(owed_by_id.__contains__, search_order):
-        if failure_of(state, schedules.by_id[schedule_id]) is not None:
+        if is_selected(schedules.by_id[schedule_id]):
             schedules.seen_failing[job] = schedule_id
             return True
     return False

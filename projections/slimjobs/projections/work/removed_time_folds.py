@@ -64,6 +64,7 @@ def note_end(state: State, run: RunId, *, is_missing: bool, reason: GivenUp | No
         row.total -= 1
         if reason is not None:
             given_up_folds.note(state, job, 1, [NamedWork(reason, run)])
+            given_up_folds.drop_recovery(state, job)
     _drop_if_empty(state, job)
 
 

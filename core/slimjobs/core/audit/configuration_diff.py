@@ -15,7 +15,7 @@ import msgspec
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.document.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.configuration.fields.rendering import render_definition, render_overrides
-from slimjobs.core.configuration.fields.webhooks import http_webhooks, receiving_jobs
+from slimjobs.core.configuration.fields.webhooks import JobWebhook
 from slimjobs.core.decide.schedules.management import with_declared_ids
 from slimjobs.core.json.leaves import changed_leaves, leaves
 from slimjobs.eventlog.events.definitions import Definition, Source
@@ -110,13 +110,14 @@ def stored_declarations(configuration: Configuration, time_zone: str, viewer: Ri
 def all_declarations(configuration: Configuration, time_zone: str) -> Declarations:
     """Like `stored_declarations`, plus the webhooks and dependencies, which each node takes from its own file."""
     declared = stored_declarations(configuration, time_zone, ADMINISTRATOR)
-    for name, job in receiving_jobs(configuration.webhooks).items():
-        declared[Subject("Webhook", "", name)] = {"Job": job}
-    for name, webhook in http_webhooks(configuration.webhooks).items():
-        credentials = {each.key: each.text for each in (webhook.url, webhook.secret) if each is not None}
+    for name, webhook in configuration.webhooks.items():
+        if isinstance(webhook, JobWebhook):
+            target = {"Job": webhook.job}
+        else:
+            credentials = {each.key: each.text for each in (webhook.url, webhook.secret) if each is not None}
+            target = {**credentials, "Format": webhook.format.value}
         declared[Subject("Webhook", "", name)] = {
-            **credentials,
-            "Format": webhook.format.value,
+            **target,
             "Faults": list(webhook.faults) if isinstance(webhook.faults, tuple) else webhook.faults,
             "OutputLines": webhook.output_lines,
         }

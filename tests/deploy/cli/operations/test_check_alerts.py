@@ -131,3 +131,17 @@ def test_jobs_whose_faults_reach_nobody_are_named(advice):
 
 def test_patterns_for_all_jobs_leave_out_the_service(advice):
     assert "no webhook gets the service's own problems" in advice({"billing-a": {}}, team("billing-*"))
+
+
+@pytest.mark.parametrize(
+    ("direct", "unwatched"), [({}, "log, send"), (team("a", "send"), "log"), (team("log", "send"), ""), (FAULTS, "")]
+)
+def test_job_that_gets_faults_needs_a_url_beside_it(advice, direct, unwatched):
+    jobs = {"send": {"OnFailure": ["log"]}, "log": {}, "a": {}}
+    text = advice(jobs, {"pager": {"Job": "send", "Faults": True}, **direct})
+    assert f"advice: {unwatched}: a job that passes faults on cannot report" in text if unwatched else not text
+
+
+def test_patterns_of_a_receiving_job_are_checked_too(advice):
+    text = advice({"send": {}}, FAULTS | {"pager": {"Job": "send", "Faults": ["biling-*"]}})
+    assert "the webhook pager: its Faults have the pattern 'biling-*'" in text

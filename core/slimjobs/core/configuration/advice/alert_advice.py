@@ -16,6 +16,7 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.roles import Grant, Role
+lazy from slimjobs.core.configuration.document.receivers import relays
 
 _UNSET: Final = Definition()
 _DEADLINES: Final = tuple(field for field in DEFINITION_FIELDS if field.key.endswith("DeadlineSeconds"))
@@ -26,18 +27,36 @@ _USE_FAULTS: Final = "set 'Faults: true' on a webhook with a URL"
 def alert_advice(configuration: Configuration) -> Iterator[str]:
     """All advice for a configuration.
 
-    A webhook with `Faults` already reports failed jobs and waiting receivers. With one, only deadlines get advice.
+    A webhook with `Faults` already reports failed jobs, and with a URL also waiting receivers.
     """
-    if not any(each.faults for each in http_webhooks(configuration.webhooks).values()):
+    if not any(each.faults for each in configuration.webhooks.values()):
         yield from _held_receivers(configuration)
         yield from _notify_in_default(configuration)
+    yield from _unwatched_receivers(configuration)
     yield from _gaps_in_patterns(configuration)
     yield from _deadlines_in_default(configuration)
 
 
+def _unwatched_receivers(configuration: Configuration) -> Iterator[str]:
+    """Only a webhook with a URL hears of the faults of jobs that pass faults on."""
+    webhooks = configuration.webhooks
+    receivers = receiving_jobs(webhooks)
+    scopes = [each.faults for each in http_webhooks(webhooks).values() if each.faults]
+    with_faults = [name for name in receivers if webhooks[name].faults]
+    if not with_faults or True in scopes:
+        return
+    watchers = [Grant(Role.READ, "", own) for own in scopes if isinstance(own, tuple)]
+    passing_on = relays(with_faults, configuration.definitions.get, receivers)
+    if unwatched := sorted(job for job in passing_on if not any(each.covers(job) for each in watchers)):
+        yield (
+            f"{_some(unwatched)}: a job that passes faults on cannot report that it fails or does not start; "
+            f"also {_USE_FAULTS}, such as for email"
+        )
+
+
 def _gaps_in_patterns(configuration: Configuration) -> Iterator[str]:
     """Patterns of `Faults` that match no job, and jobs that no pattern matches. CronJobs may declare further jobs."""
-    scopes = {name: each.faults for name, each in http_webhooks(configuration.webhooks).items() if each.faults}
+    scopes = {name: each.faults for name, each in configuration.webhooks.items() if each.faults}
     patterns = {name: scope for name, scope in scopes.items() if isinstance(scope, tuple)}
     if not patterns:
         return

@@ -74,6 +74,8 @@ class JobWebhook(msgspec.Struct, frozen=True):
     """A receiver that is a job. Each notification starts one run of it."""
 
     job: str
+    faults: FaultScope = False
+    output_lines: int = 0
 
 
 Webhooks = Mapping[str, Webhook | JobWebhook]
@@ -152,11 +154,7 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
     kind = fields.get_or("Format", readers.one_of(WebhookFormat), WebhookFormat.STANDARD)
     url = _read_credential(fields, "Url", parse_url, is_required=True)
     secret = _read_credential(fields, "Secret", parse_secrets, is_required=False)
-    faults = fields.get_or("Faults", _read_faults, False)
-    lines = fields.get_or("OutputLines", readers.IntegerReader(0, MAX_OUTPUT_LINES), 0)
-    if lines and not faults:
-        advice = "For the messages of one job, set it in that job's 'Notify'"
-        fields.members["OutputLines"].error(f"a webhook's 'OutputLines' needs 'Faults'. {advice}", at_key=True)
+    faults, lines = _read_faults_and_lines(fields)
     if url is None:
         return None
     webhook = Webhook(url, secret, kind, faults, lines)
@@ -164,6 +162,15 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
         for key in keys_unused_by_mail(webhook):
             fields.members[key].error(f"an email is plain text and not signed, so remove '{key}'", at_key=True)
     return webhook
+
+
+def _read_faults_and_lines(fields: readers.JsonObject) -> tuple[FaultScope, int]:
+    faults = fields.get_or("Faults", _read_faults, False)
+    lines = fields.get_or("OutputLines", readers.IntegerReader(0, MAX_OUTPUT_LINES), 0)
+    if lines and not faults:
+        advice = "For the messages of one job, set it in that job's 'Notify'"
+        fields.members["OutputLines"].error(f"a webhook's 'OutputLines' needs 'Faults'. {advice}", at_key=True)
+    return faults, lines
 
 
 def _read_faults(location: JsonLocation) -> FaultScope | None:
@@ -186,13 +193,12 @@ def _pattern_error(text: str) -> str | None:
 
 def _read_job_webhook(fields: readers.JsonObject) -> JobWebhook | None:
     for key, member in fields.members.items():
-        if key == "Faults" and member.value:
-            member.error("a job cannot report that jobs do not run, so 'Faults' needs a URL, not 'Job'", at_key=True)
-        elif key != "Job" and member.value is not None:
+        if key not in ("Job", "Faults", "OutputLines") and member.value is not None:
             member.error(f"a webhook with 'Job' makes no requests, so it cannot have '{key}'", at_key=True)
     invalid = f"expected the name of a job: {JOB_NAME_RULE}"
     job = fields.get("Job", readers.checked_string(lambda text: None if job_name(text) else invalid))
-    return None if job is None else JobWebhook(job.lower())
+    faults, lines = _read_faults_and_lines(fields)
+    return None if job is None else JobWebhook(job.lower(), faults, lines)
 
 
 def _read_credential(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from slimjobs.core.configuration.fields.webhooks import http_webhooks
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR
 from slimjobs.deploy.cli.operations.install.plan import Plan
@@ -41,7 +40,7 @@ def open_points(plan: Plan) -> Iterator[str]:
             "Users: jobs share the node's user, so they can read its tokens and change its data. When no run is "
             "active, give the node its own: sudo slimjobs install --separate-users"
         )
-    alerts = {name: each for name, each in http_webhooks(plan.configuration.webhooks).items() if each.faults}
+    alerts = {name: each for name, each in plan.configuration.webhooks.items() if each.faults}
     if not alerts:
         has_notify = any(job.notify for job in plan.configuration.definitions.values())
         subject = "a job without Notify" if has_notify else "a job"

@@ -32,6 +32,7 @@ class AttentionKind(StrEnum):
     SCHEDULE_PAUSED = "SchedulePaused"
     PAUSE_LOST = "PauseLost"
     WORK_LATE = "WorkLate"
+    WORK_HELD_UP = "WorkHeldUp"
     RUN_WARNED = "RunWarned"
     RUN_STUCK = "RunStuck"
     RUN_BLOCKED = "RunBlocked"
@@ -51,6 +52,7 @@ class AttentionKind(StrEnum):
 @added(9, "alias", "similar_count", "failing_schedules", "newest_failing", "make_up_command", optional=True)
 @added(10, "orchestrator_message", optional=True)
 @added(11, "missing", "under_way", "dismiss_command", optional=True)
+@added(12, "holds_up", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -93,6 +95,8 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """How many of them an unfinished run or the leader is going to do."""
     dismiss_command: str = ""
     """Gives them up."""
+    holds_up: tuple[str, ...] = ()
+    """The jobs that wait for this work, as far as the caller may read them."""
 
     @property
     def is_fault(self) -> bool:

@@ -52,7 +52,8 @@ class TriggerOptions(TypedDict, total=False):
 class RunFilters(TypedDict, total=False):
     """The filters of `GET /runs`. All apply together. A `timedelta` counts back from now.
 
-    `day` is the day that a scheduled run is for, in its schedule's zone.
+    `day` is the day that a scheduled run is for, in its schedule's zone. `jobs` has patterns such as `billing-*`. It is
+    only for reads, and a pattern that matches no job is refused.
     """
 
     job: str | None
@@ -69,6 +70,7 @@ class RunFilters(TypedDict, total=False):
     parameters: ParameterFilter | None
     group: RunLike | None
     ids: RunLike | Iterable[RunLike] | None
+    jobs: str | Iterable[str] | None
 
 
 def system_clock() -> datetime:
@@ -127,6 +129,7 @@ def run_query(filters: RunFilters, clock: WallClock = system_clock) -> dict[str,
     ids, group = filters.get("ids"), filters.get("group")
     return {
         "job": one_value("job", filters.get("job")),
+        "jobs": comma_separated("jobs", filters.get("jobs")),
         "status": comma_separated("status", filters.get("status")),
         "reason": one_value("reason", filters.get("reason")),
         "from": past_time("since", filters.get("since"), clock),

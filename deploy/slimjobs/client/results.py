@@ -431,6 +431,7 @@ class AttentionItem(JsonView):
     make_up_command = _optional_text("MakeUpCommand")
     missing = _number("Missing")
     dismiss_command = _optional_text("DismissCommand")
+    holds_up = _texts("HoldsUp")
 
     @property
     def is_fault(self) -> bool:
@@ -469,13 +470,15 @@ class MissingItem(JsonView):
 
 
 class MissingList(list[MissingItem]):
-    """Items of missing work. It is true as long as any work is missing, even if that is only `counted`."""
+    """Items of missing work. It is true as long as any work is missing, even if that is only `counted` or `held_up`."""
 
     counted: int = 0
     """Further items of these jobs or this schedule that are beyond the list's bounds. Only a dismissal ends them."""
+    held_up: tuple[str, ...] = ()
+    """The jobs that wait for the missing work of a job before them, which this list does not have."""
 
     def __bool__(self) -> bool:
-        return bool(len(self) or self.counted)
+        return bool(len(self) or self.counted or self.held_up)
 
 
 class MissingRetry(JsonView):

@@ -388,6 +388,8 @@ REQUESTS = {
     "ShowStatus/page": ShowStatus(True, job="fib", after="default", limit=10),
     "ShowBackup": ShowBackup(),
     "ShowMeasures": ShowGauges(True),
+    "ShowStatus/within": ShowStatus(True, within=("fib*",)),
+    "ShowAttention/within": ShowAttention((), (), internal=True, within=("fib*",)),
     "ShowAttention": ShowAttention(ATTENTION[:1], ATTENTION[1:], internal=True),
     "ShowAttention/holdups": ShowAttention((), (), internal=True, holdups=HOLDUPS),
     "ShowAttention/outages": ShowAttention((), (), internal=True, with_outages=True),
@@ -431,6 +433,7 @@ RESULTS = {
             ),
         )
     ),
+    "Dismissed/held": Dismissed((AttentionEntry("RunFailed", AttentionSeverity.FAULT, "", "", holds_up=("fib",)),)),
     "Dismissed/intended": Dismissed(ATTENTION[:1]),
     "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),

@@ -41,6 +41,8 @@ def _private_names(state: State) -> Iterator[str]:
 
 
 def may_use_job(state: State, caller: Rights, right: Right, job: str) -> bool:
+    if not caller.asks_about(job):
+        return False
     if caller.grant is not None:
         return caller.grant.allows(right, job)
     return caller.is_admin or is_public(state, job)
@@ -51,19 +53,19 @@ def usable_jobs(state: State, caller: Rights, right: Right, jobs: Iterable[str])
     if caller.has_role:
         return (job for job in jobs if may_use_job(state, caller, right, job))
     private_names = set(_private_names(state))
-    return (job for job in jobs if _is_public(state, job, private_names))
+    return (job for job in jobs if caller.asks_about(job) and _is_public(state, job, private_names))
 
 
 def may_use_run(state: State, caller: Rights, right: Right, run: RunId) -> bool:
     """Whether the caller has this right to a run. If not, it must get the same response as for an unknown one."""
-    if caller.is_admin:
+    if caller.is_admin and not caller.within:
         return True
     job = state.job_of(run)
     if job is None and (left := tombstone_of(state, run) or state.deleted.get(run)) is not None:
         job = left.job
     if job is None or not may_use_job(state, caller, right, job):
         return False
-    if caller.grant is None:
+    if not caller.has_role:
         return not is_private_run(state, run)
     return caller.only_owner is None or caller.only_owner == owner_of(state, run)
 

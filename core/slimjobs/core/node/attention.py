@@ -35,7 +35,12 @@ async def attention_query(
     if cluster.told_by != cluster.leader and not stale:
         return Reply(reply.index, Unavailable(kind=UnavailableKind.NO_LEADER))
     return ShowAttention(
-        failures, cluster.findings, holdups=cluster.holdups, with_outages=with_outages, **viewer.as_fields()
+        failures,
+        cluster.findings,
+        holdups=cluster.holdups,
+        with_outages=with_outages,
+        within=viewer.within,
+        **viewer.as_fields(),
     )
 
 

@@ -9,7 +9,6 @@ parentheses below, which no token can have. It is empty for administrators and f
 from __future__ import annotations
 
 import enum
-from fnmatch import fnmatchcase
 from typing import Final, Protocol, TypedDict
 
 import msgspec
@@ -36,6 +35,19 @@ USER_OWNER: Final = "(user {})"
 
 def is_token_name(owner: str) -> bool:
     return bool(owner) and not owner.startswith("(")
+
+
+def matches(job: str, pattern: str) -> bool:
+    """`*` stands for any characters. `fnmatch` would keep thousands of the patterns that callers send in a cache."""
+    first, *others = pattern.split("*")
+    if not others or not job.startswith(first):
+        return job == pattern
+    rest = job[len(first) :]
+    for part in filter(None, others[:-1]):
+        _, found, rest = rest.partition(part)
+        if not found:
+            return False
+    return rest.endswith(others[-1])
 
 
 class Role(enum.StrEnum):
@@ -72,7 +84,7 @@ class Grant(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.role in right.value
 
     def covers(self, job: str) -> bool:
-        return not self.jobs or any(fnmatchcase(job, pattern) for pattern in self.jobs)
+        return not self.jobs or any(matches(job, pattern) for pattern in self.jobs)
 
     def allows(self, right: Right, job: str) -> bool:
         return self.has(right) and self.covers(job)
@@ -99,6 +111,8 @@ class Rights(msgspec.Struct, frozen=True, gc=False):
 
     Only `grant` is sent to other nodes, so a command never carries the wider right to read.
     """
+    within: tuple[str, ...] = ()
+    """The patterns to which a read has narrowed these rights, as in `status 'billing-*'`. It is empty for all jobs."""
 
     @property
     def has_role(self) -> bool:
@@ -115,23 +129,26 @@ class Rights(msgspec.Struct, frozen=True, gc=False):
     @property
     def sees_all_jobs(self) -> bool:
         """Whether the caller may see every job, and may therefore get totals over all jobs."""
-        return self.is_admin or (self.grant is not None and not self.grant.jobs)
+        return not self.within and (self.is_admin or (self.grant is not None and not self.grant.jobs))
 
     @property
     def only_owner(self) -> str | None:
         """The caller's name as an owner, if its role lets it see only its own runs. Otherwise None."""
         return None if self.grant is None or self.grant.has(Right.READ) else self.grant.owner
 
+    def asks_about(self, job: str) -> bool:
+        return not self.within or any(matches(job, pattern) for pattern in self.within)
+
     def covers(self, job: str) -> bool:
         """Whether it has a role for this job."""
-        return self.is_admin or (self.grant is not None and self.grant.covers(job))
+        return self.asks_about(job) and (self.is_admin or (self.grant is not None and self.grant.covers(job)))
 
     def allows(self, right: Right, job: str) -> bool:
         """Whether either clause gives this right to the job."""
         return self.is_admin or any(each.allows(right, job) for each in (self.grant, self.other) if each is not None)
 
     def by_other_clause(self) -> Rights:
-        return Rights(self.is_admin, self.other, self.grant)
+        return Rights(self.is_admin, self.other, self.grant, self.within)
 
     def as_fields(self) -> RightsFields:
         """Keyword arguments for a command or query that `CarriesRights`."""

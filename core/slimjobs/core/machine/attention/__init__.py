@@ -27,7 +27,7 @@ Begin with `listing`, which builds the response for one caller from two parts:
 
 `missing_work` reads a job's list, and `missing_fault` words it. `shortening` applies the caller's limit. `lasting`
 selects the entries that may be intended, which the alerts send only after a day. `outages` has the notice of an outage,
-which is listed only on request.
+which is listed only on request. `held_up` derives from these faults which follow-ups wait for them.
 
 Requests and alerts read all this in steps, between which the state may change (`machine.stepping`).
 

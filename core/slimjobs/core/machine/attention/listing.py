@@ -87,13 +87,14 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
     yield from budget.spend(len(state.schedules.by_id))  # for the search for problems
     of_state = StateEntries(state, query.rights, ctx.now_ms, kept_since, budget)
     schedules = (each for job in list(state.schedules.by_job) for each in remaining_schedules(state, job))
-    items = of_state.items(schedules, query.holdups or Holdups(), of_service, query.failures)
-    listed = yield from _capped(items)
+    holdups = query.holdups or Holdups()
+    items = of_state.items(schedules, holdups, of_service, query.failures)
+    listed = yield from _capped(chain(items, of_state.held_up(holdups, query.findings)))
     entries = [
         *(recent_outages(state, query.rights, ctx.now_ms) if query.with_outages else ()),
         *(each for each in (*query.failures, *of_service) if not each.job),
         *listed,
-        *(each for each in of_service if each.job),
+        *(of_state.with_held_up_jobs(each) for each in of_service if each.job),
     ]
     for position, entry in enumerate(entries):
         entries[position] = yield from for_viewer(state, entry, query.rights, budget)

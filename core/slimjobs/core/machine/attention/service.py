@@ -22,7 +22,7 @@ def service_entries(
 ) -> list[AttentionEntry]:
     """The problems and findings that the viewer may see. `node` is the name of this node."""
     state = ctx.state
-    if viewer.is_admin:
+    if viewer.is_admin and not viewer.within:
         return _for_administrator(state, ctx.problems(state), findings, node)
     problems = ctx.problems(state) if viewer.has_role else ()
     shown = (

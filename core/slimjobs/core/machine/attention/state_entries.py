@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
+from itertools import chain
 
 from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.failures import failure_items
+from slimjobs.core.machine.attention.held_up import HeldUpWork
 from slimjobs.core.machine.attention.item import AttentionItem, item_of
 from slimjobs.core.machine.attention.late_work import LateEntries
 from slimjobs.core.machine.attention.queues import job_entries, pool_entries
@@ -14,11 +16,12 @@ from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_items
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.requests.reads import visible_pools
-from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, still_in
-from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, remaining_schedules, still_in
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right, Rights
 from slimjobs.projections.runs.listing import existing_definitions
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.views import PoolStatus
 
 
 class StateEntries:
@@ -38,6 +41,7 @@ class StateEntries:
         self.remedies = Remedies(state, viewer, kept_since)
         self._jobs = dict.fromkeys(self._allowed(Right.SEE, existing_definitions(state)))
         self._of_queues: list[AttentionEntry] | None = None
+        self._held_up = HeldUpWork(state, viewer, budget)
 
     def of_queues(self) -> Steps[list[AttentionEntry]]:
         """The entries of jobs that cannot pull their image, or are overdue, paused or limited. They are read once."""
@@ -57,14 +61,41 @@ class StateEntries:
         of_service: Iterable[AttentionEntry],
         from_history: Iterable[AttentionEntry],
     ) -> Iterator[AttentionItem | None]:
-        """The whole list, however long, with None at the end of each step.
+        """The whole list except `held_up`, however long, with None at the end of each step.
 
         Only these `schedules` are searched for skips and pauses. `of_service` has the findings that may explain late
         work, and `from_history` the failures from before event level 6.
         """
+        items = self._own_items(schedules, holdups, of_service, from_history)
+        return (item and self._held_up.with_names(item) for item in items)
+
+    def held_up(self, holdups: Holdups, findings: Collection[AttentionEntry]) -> Iterator[AttentionItem | None]:
+        """The jobs that wait for jobs which the caller may not read. `findings` has those of all jobs."""
+        state = self._state
+        hidden = yield from self._held_up.hidden_jobs_before()
+        if not hidden:
+            return
+        of_all_jobs = StateEntries(state, ADMINISTRATOR, self._now_ms, self._kept_since, self._budget)
+        schedules = (each for job in hidden for each in remaining_schedules(state, job))
+        items = chain(of_all_jobs.items(schedules, holdups, findings, ()), map(item_of, findings))
+        yield from self._held_up.items(items, {each.name for each in self._paused_pools()})
+
+    def with_held_up_jobs(self, finding: AttentionEntry) -> AttentionEntry:
+        return self._held_up.with_names(item_of(finding)).describe()
+
+    def _paused_pools(self) -> Iterable[PoolStatus]:
+        return visible_pools(self._state, self._viewer, with_holders=False) if self._state.pools.pauses else ()
+
+    def _own_items(
+        self,
+        schedules: Iterable[Schedule],
+        holdups: Holdups,
+        of_service: Iterable[AttentionEntry],
+        from_history: Iterable[AttentionEntry],
+    ) -> Iterator[AttentionItem | None]:
         state, viewer = self._state, self._viewer
         with_schedules = dict.fromkeys(self._allowed(Right.READ, state.schedules.by_job))
-        pools = visible_pools(state, viewer, with_holders=False) if state.pools.pauses else ()
+        pools = self._paused_pools()
         yield from failure_items(self.remedies, self._jobs, from_history, self._budget)
         of_queues = yield from self.of_queues()
         yield from map(item_of, (*of_queues, *pool_entries(pools, viewer)))

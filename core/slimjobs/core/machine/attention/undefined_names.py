@@ -27,8 +27,8 @@ class FailingNames(NamedTuple):
 
 def failing_names(state: State, viewer: Rights) -> FailingNames | None:
     """None if the caller may read all names."""
-    granted = () if viewer.grant is None else viewer.grant.jobs
-    if viewer.sees_all_jobs or "*" in granted:
+    granted = viewer.within or (() if viewer.grant is None else viewer.grant.jobs)
+    if viewer.sees_all_jobs or (not viewer.within and "*" in granted):
         return None
     row = state.failed_runs.get(DEFAULT_DEFINITION)
     if row is None:
@@ -40,7 +40,7 @@ def failing_names(state: State, viewer: Rights) -> FailingNames | None:
     listed = set(row.names())
     failing = (name for name, digest in known.items() if digest in listed)
     digests = {name: known[name] for name in access.usable_jobs(state, viewer, Right.READ, failing)}
-    if viewer.grant is None or not viewer.grant.has(Right.READ):
+    if viewer.role not in Right.READ.value:
         return FailingNames(digests, may_have_more=False)
     if row.counted:  # not even the digests of these are kept
         return FailingNames(digests, any(each == DEFAULT_DEFINITION or each not in state.current for each in granted))

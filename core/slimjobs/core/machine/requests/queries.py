@@ -140,6 +140,7 @@ class ListFires(CarriesRights, Query, frozen=True, tag="ListFires"):
 @added(2, "rows", optional=True)
 @added(3, "grant", name="roles")
 @added(3, "job", "after", "limit", name="pages of the status")
+@added(12, "within", optional=True)
 class ShowStatus(CarriesRights, Query, frozen=True, tag="ShowStatus"):
     """The definitions that the caller may see, by name, with at most `rows` queued runs and as many active ones.
 
@@ -152,6 +153,12 @@ class ShowStatus(CarriesRights, Query, frozen=True, tag="ShowStatus"):
     job: str | None = None
     after: str = ""
     limit: int | None = None
+    within: tuple[str, ...] = ()
+    """See `Rights.within`. Each node serves this query itself, at any level."""
+
+    @property
+    def rights(self) -> Rights:
+        return Rights(self.internal, self.grant, within=self.within)
 
 
 @added(6)
@@ -167,6 +174,7 @@ class Holdups(msgspec.Struct, frozen=True, array_like=True):
 @added(5)
 @added(6, "holdups", optional=True)
 @added(10, "with_outages", optional=True)
+@added(12, "within", optional=True)
 class ShowAttention(CarriesRights, Query, frozen=True, tag="ShowAttention"):
     """Asks what needs attention.
 
@@ -182,6 +190,12 @@ class ShowAttention(CarriesRights, Query, frozen=True, tag="ShowAttention"):
     holdups: Holdups | None = None
     """From the leader."""
     with_outages: bool = False
+    within: tuple[str, ...] = ()
+    """See `Rights.within`. Each node serves this query itself, at any level."""
+
+    @property
+    def rights(self) -> Rights:
+        return Rights(self.internal, self.grant, within=self.within)
 
 
 @added(5)

@@ -158,7 +158,7 @@ def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
         obstacle=ctx.obstacles(False),
     )
     pools = visible_pools(state, caller, with_holders=True)
-    if not caller.is_admin:
+    if not caller.is_admin or caller.within:
         return Status(tuple(_status_without_hidden_runs(state, caller, each) for each in shown), (), pools)
     problems = tuple(released_problems(ctx.problems(state)))
     harmless = tuple(each.text for each in problems if each.kind == AttentionKind.HARMLESS_PROBLEM)
@@ -221,7 +221,7 @@ def visible_pools(state: State, caller: Rights, *, with_holders: bool) -> tuple[
     may_read = partial(access.may_use_run, state, caller, Right.READ)
     shows_job = partial(access.may_use_job, state, caller, Right.READ)
     pools = status_of_pools(state, shows_job, may_read if with_holders else None)
-    shown = tuple(each for each in pools if each.jobs or caller.is_admin)
+    shown = tuple(each for each in pools if each.jobs or (caller.is_admin and not caller.within))
     if caller.sees_all_jobs:
         return shown
     # A hold does not record its job, so a role that sees only some jobs gets no holds.

@@ -32,6 +32,10 @@ TIMES: Final = (
     "A TIME is a duration before now (30m, 12h, 7d), an ISO 8601 time (2026-03-01, 2026-03-01T02:00+01:00; UTC without "
     "an offset), or Unix ms."
 )
+PATTERNS: Final = (
+    "A PATTERN is a job's name with * for any characters, as in 'billing-*'. Quote it, and join several with commas. "
+    "One that matches no job is an error."
+)
 
 
 class HistoryFilter(NamedTuple):
@@ -51,6 +55,8 @@ class HistoryFilter(NamedTuple):
     group: str | None = None
     parameter_values: Mapping[str, str] | None = None
     day: date | None = None
+    jobs: str | None = None
+    """Patterns, with commas between them."""
 
     @property
     def start(self) -> int | None:
@@ -89,6 +95,7 @@ class HistoryFilter(NamedTuple):
             active_at=self.active_at,
             parameters=self.parameter_values,
             day=self.day,
+            jobs=self.jobs,
         )
 
     def parameters(self) -> dict[str, object]:
@@ -135,6 +142,20 @@ def run_filter(options: RunOptions) -> HistoryFilter:
         parameter_values=options["parameters"] or None,
         day=options["day"],
     ).checked()
+
+
+def is_pattern(name: str | None) -> bool:
+    """Whether the argument selects jobs by patterns, and not one job by its name."""
+    return name is not None and ("*" in name or "," in name)
+
+
+def with_patterns(where: HistoryFilter) -> HistoryFilter:
+    """The filter of a command that takes patterns in place of a job's name. Raises `click.UsageError`."""
+    if not is_pattern(where.job):
+        return where
+    if where.schedule is not None and not RUN_ID.fullmatch(where.schedule):
+        raise click.UsageError("An alias belongs to one job, so --schedule needs that job's name, not a pattern.")
+    return where._replace(job=None, jobs=where.job)
 
 
 def job_and_schedule(job: str | None, text: str | None) -> tuple[str | None, str | None]:

@@ -11,6 +11,7 @@ from typing import Final, Unpack
 import click
 
 from slimjobs.deploy.cli.arguments.filters import (
+    PATTERNS,
     TIMES,
     HistoryFilter,
     RunOptions,
@@ -18,6 +19,7 @@ from slimjobs.deploy.cli.arguments.filters import (
     period_options,
     run_filter,
     run_options,
+    with_patterns,
 )
 from slimjobs.deploy.cli.arguments.options import LogLocation, combine_options, history_options
 from slimjobs.deploy.cli.client import Row, print_warning
@@ -67,8 +69,8 @@ _listing_options: Final = combine_options(
 )
 
 
-@click.command(epilog=EPILOG)
-@click.argument("job", required=False)
+@click.command(epilog=f"{PATTERNS} {EPILOG}")
+@click.argument("job", required=False, metavar="[JOB|PATTERN]")
 @click.option("--failed", is_flag=True, help="Only failed runs, each with its reason and the end of its output.")
 @click.option(
     "--tail",
@@ -95,8 +97,9 @@ def history(
     directory: LogLocation | None,
     **options: Unpack[RunOptions],
 ) -> None:
-    """List the runs of JOB or of all jobs, last triggered first, including expired and deleted ones.
+    """List the runs of JOB, of the jobs that match PATTERN, or of all jobs.
 
+    The last triggered run comes first. Expired and deleted runs are included.
     A run is in the period if it was queued or running at any time in it.
 
     \b
@@ -106,7 +109,7 @@ def history(
       slimjobs history --since 2026-03-01T02:00 --until 2026-03-01T03:00 --csv
     """
     with suggesting_ids(group=GROUP, schedule=ANY_SCHEDULE):
-        where = run_filter(options)
+        where = with_patterns(run_filter(options))
     failed = options["failed"]
     if tail is not None and (as_csv or not failed):
         raise click.UsageError("--tail needs --failed, and does not work with --csv.")

@@ -7,7 +7,7 @@ from datetime import date
 import click
 
 from slimjobs.client.transport import quote_segment, with_query
-from slimjobs.deploy.cli.arguments.filters import day_option
+from slimjobs.deploy.cli.arguments.filters import PATTERNS, day_option, is_pattern
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import (
     connect,
@@ -26,20 +26,24 @@ lazy from slimjobs.deploy.cli.reports.unknown_names import refuse_unknown_job
 lazy from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 
 
-@click.command("list")
-@click.argument("name", required=False)
+@click.command("list", epilog=PATTERNS)
+@click.argument("name", required=False, metavar="[NAME|PATTERN]")
 @click.option("--status", help="Only runs with this status.")
 @day_option
 @client_options
 def list_command(name: str | None, status: str | None, day: date | None, url: str, as_json: bool) -> None:
-    """List the runs of the job NAME, or all jobs."""
+    """List the runs of the job NAME, or the jobs that match PATTERN, or all jobs."""
+    patterns = None
+    if is_pattern(name):
+        patterns = name
+        name = None
     if name is None and status is not None:
         raise click.UsageError(f"--status needs a job name: slimjobs list NAME --status {status}")
     if name is None and day is not None:
         raise click.UsageError(f"--day needs a job name; for all jobs, use slimjobs history --day {day}")
     if name is None:
         client = connect(url)
-        with read_json(client, "/jobs/status") as reader:
+        with read_json(client, with_query("/jobs/status", {"jobs": patterns})) as reader:
             has_jobs = print_status(reader, as_json)
         fail_if_jobs_are_hidden(read_caller(client))
         if not has_jobs:

@@ -133,7 +133,7 @@ def _with_partial_runs(source: HistorySource, request: ListRequest) -> tuple[int
         return first, last
 
     def partial_runs_at(at: int) -> list[Row]:
-        where = HistoryFilter(job=request.where.job, since=at, until=at + 1)
+        where = HistoryFilter(job=request.where.job, jobs=request.where.jobs, since=at, until=at + 1)
         return [run for run in source.rows("runs", where, None) if run["Partial"] or run["Reason"] == "OutcomeUnknown"]
 
     earlier_ends = [end for _, end in source.missing_periods() if end <= first]
@@ -178,7 +178,8 @@ def _describe_end(source: HistorySource, ends_at: int, first: int, due: int | No
 def _unfinished_runs(source: HistorySource, where: HistoryFilter, ends_at: int) -> int:
     """How many runs of the period had not ended at the source's end. A filter by outcome may match them later."""
     at_end = HistoryFilter(job=where.job, schedule=where.schedule, day=where.day, since=ends_at, statuses=_UNFINISHED)
-    return sum(run["InQueueTimestamp"] < where.period()[1] for run in source.rows("runs", at_end, None))
+    runs = source.rows("runs", at_end._replace(jobs=where.jobs), None)
+    return sum(run["InQueueTimestamp"] < where.period()[1] for run in runs)
 
 
 def _role_notes(viewer: Row | None, request: ListRequest, count: int) -> Iterator[str]:
@@ -247,8 +248,7 @@ def _filter_words(request: ListRequest) -> Iterator[str]:
         *(("param", f"{name}={value}") for name, value in (where.parameter_values or {}).items()),
         ("limit", request.limit),
     ]
-    if where.job is not None:
-        yield where.job
+    yield from filter(None, (where.job, where.jobs))
     for name, value in options:
         if value is not None:
             yield from (f"--{name}", str(value))

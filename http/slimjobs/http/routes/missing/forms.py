@@ -61,6 +61,19 @@ class ItemJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
     is_input_gone: bool = False
 
 
+@schema_name("HeldUpJob")
+class HeldUpJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A job that waits for the missing work of jobs before it, which this list does not have.
+
+    `WaitsFor` names those that the caller may read. `HasHiddenCause` says whether there are others.
+    """
+
+    job: str
+    since_timestamp: int
+    waits_for: Sequence[str]
+    has_hidden_cause: bool
+
+
 @schema_name("MissingPage")
 class PageJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A page of missing work. With filters it may be short or empty, so only `Next` says whether more follows.
@@ -69,6 +82,7 @@ class PageJson(msgspec.Struct, frozen=True, rename="pascal"):
     out the `Paused` items, and includes the `Counted` ones.
     `Counted` items are beyond the list's bounds: they are never in `Items`, and only a dismissal ends them.
     `HasNewerSuccess`: a newer triggered run has succeeded, so a retry would run old input after newer.
+    The jobs in `HeldUp` have work that is not done either, although it is no item.
     """
 
     items: Sequence[ItemJson]
@@ -79,6 +93,7 @@ class PageJson(msgspec.Struct, frozen=True, rename="pascal"):
     unknown: int | None = None
     counted: int | None = None
     has_newer_success: bool | None = None
+    held_up: Sequence[HeldUpJson] | None = None
 
 
 @schema_name("RefusedItem")

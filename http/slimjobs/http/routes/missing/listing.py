@@ -19,7 +19,7 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response
-from slimjobs.http.routes.missing.forms import LIMIT, ItemJson, PageJson
+from slimjobs.http.routes.missing.forms import LIMIT, HeldUpJson, ItemJson, PageJson
 from slimjobs.http.routes.missing.selection import ListReader, cursor_text, described_by, rows_of, selection_of
 from slimjobs.http.routes.parameters import STALE, RouteArguments
 from slimjobs.projections.history.views import RunFilter
@@ -82,6 +82,7 @@ async def list_page(api: ApiContext, context: RequestContext, arguments: RouteAr
         unknown=int(totals.unknown),
         counted=totals.counted,
         has_newer_success=totals.has_newer_success,
+        held_up=[HeldUpJson(*each) for each in await reader.waits()],
     )
     return json_response(200, page, reader.read_index)
 

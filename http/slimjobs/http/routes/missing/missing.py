@@ -13,6 +13,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.bodies import problems_of_unexpected_body
+from slimjobs.http.routes.common.job_patterns import JOBS, narrowed
 from slimjobs.http.routes.declaration import READ, WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.missing.forms import (
     AFTER,
@@ -48,12 +49,13 @@ group: Final = RouteGroup("runs", external_error="Only internal callers may see 
     json_spec(200, "A page of the items that the caller may see.", PageJson([_ITEM], None, 1, 0, 0, 0, 0, False)),
     right=Right.READ,
     refusals=(*READ, errors.UnknownQueue, errors.UnknownSchedule, 503),
-    parameters=(*RUN_FILTERS, ITEM, LIMIT, AFTER, STALE),
+    parameters=(*RUN_FILTERS, JOBS, ITEM, LIMIT, AFTER, STALE),
     description="The items are sorted by job. A job's failed runs come first, then each schedule's times, all oldest "
     f"first. {_FILTERS}",
     shared=True,
 )
 async def list_missing(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    context = await narrowed(api, context, arguments)
     refusal = await check_filters(api, context, arguments, arguments[CALLER], stale=arguments[STALE])
     return refusal or await list_page(api, context, arguments)
 

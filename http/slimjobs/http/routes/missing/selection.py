@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.machine.attention.held_up import HeldUpWork, Wait
 from slimjobs.core.machine.attention.missing_parts import Cursor, Part, Selection, read_part, read_totals
 from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.core.node.history.api import HistoryQueries
@@ -98,6 +99,13 @@ class ListReader(NamedTuple):
     async def totals(self) -> Summary:
         where = self.selection.where
         return await self.state(lambda state: read_totals(state, self.context.rights, where, StepBudget()))
+
+    async def waits(self) -> list[Wait]:
+        """A schedule's own times wait for no other job."""
+        where = self.selection.where
+        if where.schedule is not None:
+            return []
+        return await self.state(lambda state: HeldUpWork(state, self.context.rights, StepBudget()).waits(where.job))
 
     async def history[T](self, query: Callable[[HistoryQueries], T]) -> T:
         return await self.api.service.history.read(query, viewer=self.context.rights, read_index=self.read_index)

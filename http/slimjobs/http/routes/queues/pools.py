@@ -18,6 +18,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.rendering import PoolJson, QueuePauseJson, pause_json, pool_json
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes.bodies import BadBody, problems_of_unexpected_body
+from slimjobs.http.routes.common.job_patterns import JOBS, narrowed
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.examples import AT, ID
 from slimjobs.http.routes.parameters import JOB_NAME, STALE, RouteArguments, bad_request, in_path
@@ -47,12 +48,14 @@ group: Final = RouteGroup("queues", external_error="Only internal callers may se
     ResponseSpec(200, "The pool `all`, then the others by name.", {JSON_TYPE: (Sequence[PoolJson], [_EXAMPLE])}),
     right=Right.READ,
     refusals=READ,
-    parameters=(STALE,),
+    parameters=(JOBS, STALE),
     shared=True,
 )
 async def list_pools(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    caller = context.caller
-    reply = await api.view(ShowStatus(limit=0, **caller.rights.as_fields()), arguments[STALE])
+    caller = (await narrowed(api, context, arguments)).caller
+    reply = await api.view(
+        ShowStatus(limit=0, within=caller.rights.within, **caller.rights.as_fields()), arguments[STALE]
+    )
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
     return json_response(200, [pool_json(each, caller.rights) for each in reply.value.pools], reply.index)

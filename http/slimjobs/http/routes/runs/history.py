@@ -27,6 +27,7 @@ from slimjobs.http.middleware.read_log import LoggedRead
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
 from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_response
 from slimjobs.http.routes import examples, parameters
+from slimjobs.http.routes.common.job_patterns import JOBS, narrowed
 from slimjobs.http.routes.common.parameter_filter import PARAM
 from slimjobs.http.routes.common.run_links import with_logs_url
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, ResponseSpec, RouteGroup
@@ -240,7 +241,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
         run_csv([examples.PAST_RUN], True),
     ),
     refusals=REFUSALS,
-    parameters=(*RUN_FILTERS, UNRESOLVED, *LIST_PARAMETERS, ALL_COLUMNS, RESULTS, TAIL),
+    parameters=(*RUN_FILTERS, JOBS, UNRESOLVED, *LIST_PARAMETERS, ALL_COLUMNS, RESULTS, TAIL),
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
     shared=True,
@@ -252,6 +253,7 @@ async def search_runs(
     stale = arguments[parameters.STALE]
     if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=stale)) is not None:
         return refusal
+    context = await narrowed(api, context, arguments, with_former_jobs=True)
     where = msgspec.structs.replace(run_filter(arguments), unresolved=arguments[UNRESOLVED])
     extras = views.RunExtras(arguments[RESULTS], arguments[TAIL])
     if arguments[ALL_COLUMNS] and requested_format(arguments) == "csv":
@@ -332,7 +334,7 @@ async def compare_run(api: ApiContext, context: RequestContext, arguments: param
     ),
     right=Right.READ,
     refusals=REFUSALS,
-    parameters=(JOB_FILTER, FROM, TO, STEP, SUM, parameters.STALE),
+    parameters=(JOB_FILTER, JOBS, FROM, TO, STEP, SUM, parameters.STALE),
     description="By default, the period begins 24 hours before `to` or now. It is widened to whole steps, which are "
     "counted from 1970 in UTC.",
     shared=True,
@@ -341,6 +343,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
     stale = arguments[parameters.STALE]
     if (refusal := await check_filters(api, context, arguments, None, stale=stale)) is not None:
         return refusal
+    context = await narrowed(api, context, arguments, with_former_jobs=True)
     first, last = arguments[FROM], arguments[TO]
     if first is None:
         first = max(0, (api.service.wall_ms if last is None else last) - 24 * HOUR_MS)

@@ -27,6 +27,7 @@ from slimjobs.http.rendering import StatusJson, row_json, run_json, status_json
 from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_response
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.common.creation import CreatedJson
+from slimjobs.http.routes.common.job_patterns import JOBS, narrowed
 from slimjobs.http.routes.common.run_links import with_logs_url
 from slimjobs.http.routes.common.run_results import read_result
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
@@ -185,12 +186,13 @@ async def delete_run(api: ApiContext, context: RequestContext, arguments: parame
         ("Link",),
     ),
     refusals=READ,
-    parameters=(STATUS_OF, ROWS, DEFINITIONS, parameters.CONTINUE, parameters.STALE),
+    parameters=(STATUS_OF, JOBS, ROWS, DEFINITIONS, parameters.CONTINUE, parameters.STALE),
     shared=True,
 )
 async def show_status(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
+    context = await narrowed(api, context, arguments)
     job = arguments[STATUS_OF]
     if job is not None and (refusal := await api.forbidden(job, context, arguments[parameters.STALE])) is not None:
         return refusal
@@ -199,7 +201,12 @@ async def show_status(
         raise parameters.bad_request("'continue' must be taken unchanged from the Link header of the previous page.")
     # One more definition shows whether a page follows.
     query = ShowStatus(
-        rows=arguments[ROWS], job=job, after=after, limit=limit and limit + 1, **caller.rights.as_fields()
+        rows=arguments[ROWS],
+        job=job,
+        after=after,
+        limit=limit and limit + 1,
+        within=caller.rights.within,
+        **caller.rights.as_fields(),
     )
     reply = await api.view(query, arguments[parameters.STALE])
     if not isinstance(reply.value, Status):

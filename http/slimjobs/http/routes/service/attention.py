@@ -15,6 +15,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.rendering import AttentionJson, attention_json
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes import examples
+from slimjobs.http.routes.common.job_patterns import JOBS, narrowed
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.parameters import STALE, RouteArguments, integer, switch
 
@@ -43,12 +44,13 @@ group: Final = RouteGroup("runs", right=Right.SEE)
         {JSON_TYPE: (Sequence[AttentionJson], [attention_json(failure_entry("fibonacci", examples.ID, examples.AT))])},
     ),
     refusals=READ,
-    parameters=(LIMIT, OUTAGE, STALE),
+    parameters=(JOBS, LIMIT, OUTAGE, STALE),
     description="With `stale`, a follower leaves out what only other nodes know, such as stuck runs. "
     "An external caller always gets the fault `FailuresUnknown`, since it cannot see private jobs.",
     shared=True,
 )
 async def list_attention(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    context = await narrowed(api, context, arguments)
     query = await attention_query(api.service, context.rights, stale=arguments[STALE], with_outages=arguments[OUTAGE])
     reply = await api.view(query, arguments[STALE]) if isinstance(query, ShowAttention) else query
     if not isinstance(reply.value, AttentionList):

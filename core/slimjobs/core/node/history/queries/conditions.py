@@ -33,7 +33,9 @@ class Scope(NamedTuple):
     """Runs and changes from this position on are left out. Only `unresolved_at` sets it, to look at the past."""
 
     def includes(self, job: str) -> bool:
-        return self.viewer.covers(job) if self.viewer.has_role else (job in self.names) != self.inverted
+        if self.viewer.has_role:
+            return self.viewer.covers(job)
+        return self.viewer.asks_about(job) and (job in self.names) != self.inverted
 
     def includes_run(self, row: StoredRun) -> bool:
         is_shown = self.viewer.only_owner in (None, row.owner) if self.viewer.has_role else not row.private
@@ -71,16 +73,21 @@ def visible(scope: Scope) -> Conditions:
     """Selects the rows that a caller may see. A row of a private job stays hidden when the job becomes public."""
     where = Conditions()
     if (grant := scope.viewer.grant) is not None:
-        patterns = grant.jobs or ("?*",)  # changes of the cluster have no job
-        where.add(f"({' OR '.join(['+job GLOB ?'] * len(patterns))})", *patterns)
+        _add_patterns(where, grant.jobs or ("?*",))  # changes of the cluster have no job
         if (owner := scope.viewer.only_owner) is not None:
             where.add("+caller IN (SELECT caller FROM callers WHERE name = ?)", OWNER_PREFIX + owner)
     elif not scope.viewer.has_role:
         among = "NOT IN" if scope.inverted else "IN"
         where.add(f"NOT private AND +job {among} {EACH}", json_array(scope.names))
+    if scope.viewer.within:
+        _add_patterns(where, scope.viewer.within)
     if scope.before != LAST_SEQ:
         where.add("seq < ?", scope.before)
     return where
+
+
+def _add_patterns(where: Conditions, patterns: tuple[str, ...]) -> None:
+    where.add(f"({' OR '.join(['+job GLOB ?'] * len(patterns))})", *patterns)
 
 
 def has_succeeded(scope: Scope, row: str) -> str:

@@ -11,7 +11,6 @@ export function queryString(parameters = {}) {
 export const jobUrl = (job, query) => `#/${job}${queryString(query)}`;
 export const runUrl = (job, id) => (job ? `#/${job}/${id}` : `#runs/${id}`);
 export const scheduleUrl = (job, id) => `#/${job}/schedules/${id}`;
-export const runsUrl = (query) => `#runs${queryString(query)}`;
 export const changesUrl = (query) => `#changes${queryString(query)}`;
 
 /** @returns {{path: string, query: Record<string, string>}} */
@@ -19,6 +18,9 @@ export function currentUrl() {
   const [, path, query] = location.hash.match(/^#?([^?]*)\??(.*)$/s);
   return { path, query: Object.fromEntries(new URLSearchParams(query)) };
 }
+
+/** A list of several jobs' runs keeps the patterns of the page that links to it. */
+export const runsUrl = (query) => `#runs${queryString({ jobs: query?.job ? null : currentUrl().query.jobs, ...query })}`;
 
 /** The current URL with these parameters changed. */
 export function urlWith(changes) {

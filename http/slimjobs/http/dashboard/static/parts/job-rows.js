@@ -99,12 +99,13 @@ async function withCauses(overview) {
 /**
  * @param {Choice} choice
  * @param {Axis} axis
+ * @param {string} [jobs]
  */
-async function loadPage(choice, axis) {
+async function loadPage(choice, axis, jobs) {
   let page = choice.page;
   for (;;) {
     const paging = { offset: (page - 1) * PAGE_SIZE, limit: PAGE_SIZE };
-    const query = { q: choice.q, sort: choice.sort, ...paging, from: axis.from, to: axis.to };
+    const query = { jobs, q: choice.q, sort: choice.sort, ...paging, from: axis.from, to: axis.to };
     const { items: overview, gaps } = await getNewPage("jobs/overview", query);
     const lastPage = Math.max(1, Math.ceil(overview.Total / PAGE_SIZE));
     if (page <= lastPage) return { overview: await withCauses(overview), axis, page, gaps };
@@ -119,14 +120,15 @@ async function loadPage(choice, axis) {
  * overtake each other. If the choice changes during a read, the next one begins as soon as that has ended.
  *
  * @param {Period} period
+ * @param {string} [jobs] patterns
  */
-export function jobRowsSource(period) {
+export function jobRowsSource(period, jobs) {
   let wanted = choiceInUrl();
   let asked = wanted;
   /** @type {Source<JobRows>} */
   const source = new Source(async () => {
     asked = wanted;
-    const rows = await loadPage(asked, axisOf(period));
+    const rows = await loadPage(asked, axisOf(period), jobs);
     const oldest = [...rows.overview.Started, ...rows.overview.Queue];
     const unstarted = await explainWaits(rows.overview.Unstarted);
     return { ...rows, unstarted, inputs: await loadInputs(oldest, source.value?.inputs ?? []) };

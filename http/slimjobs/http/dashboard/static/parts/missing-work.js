@@ -10,7 +10,7 @@ import { Source } from "../lib/source.js";
 import { runUrl } from "../lib/urls.js";
 import { inputOf } from "./parameters.js";
 import { pageButtons } from "./paging.js";
-import { button, buttons, card, joined, link, note, scheduleLink, status, table, time } from "./widgets.js";
+import { button, buttons, card, jobLink, joined, link, note, scheduleLink, status, table, time } from "./widgets.js";
 
 /**
  * @typedef {object} Item
@@ -38,6 +38,9 @@ import { button, buttons, card, joined, link, note, scheduleLink, status, table,
  * @property {number} Unknown those that may have run: before a restore, or with another idempotency key
  * @property {number} Counted those that are beyond the list's bounds, and have no item
  * @property {boolean} HasNewerSuccess
+ * @property {Wait[]} [HeldUp] an older node does not tell
+ *
+ * @typedef {{SinceTimestamp: number, WaitsFor: string[], HasHiddenCause: boolean}} Wait
  *
  * @typedef {Counts & {Items: Item[], Next: string | null}} List
  * @typedef {string | undefined} Cursor
@@ -140,6 +143,12 @@ function totals({ Items: items, Total: total, UnderWay: underWay, Paused: paused
   return joined([count(total + paused, "item"), progress, paused && `${number(paused)} paused`], ", ");
 }
 
+/** @param {Wait} wait */
+function waitNote({ SinceTimestamp: since, WaitsFor: jobs, HasHiddenCause: hasHiddenCause }) {
+  const causes = joined([...jobs.map((job) => jobLink(job)), hasHiddenCause && "a job before it"], " and ");
+  return note("Since ", time(since), ", this job waits for the missing work of ", causes, ".");
+}
+
 /**
  * The list's source, and a function that draws its card. The card is left out while nothing is missing.
  *
@@ -173,7 +182,8 @@ export function missingWork(job, scheduleName) {
     const list = source.value;
     if (source.error?.status === 404) return null; // a name that the node does not know has no missing work
     if (!list) return source.error && card(TITLE, null, note(`This list cannot be read: ${source.error.message}`));
-    if (!list.Total && !list.Paused) return null;
+    const waits = (list.HeldUp ?? []).map(waitNote);
+    if (!list.Total && !list.Paused) return waits.length > 0 && card(TITLE, null, waits);
     const current = list.cursors.length;
     /** @param {number} page */
     const open = async (page) => {
@@ -185,6 +195,7 @@ export function missingWork(job, scheduleName) {
     const page = { items: list.Items, parameter: "", current, size: PAGE_SIZE, total };
     const counter = h("span", { class: "quiet job-count" }, totals(list));
     return lazy(card(TITLE, [counter, may("operate", job) && listButtons(list, job, schedule)]), list, () => [
+      waits,
       list.Items.length > 0 && itemsTable(list, job),
       list.Counted > 0 && note(`Counted, but not listed: ${count(list.Counted, "item")}. ${ONLY_COUNTED}`),
       pageButtons(page, "missing work", { open, hasNext: Boolean(list.Next) }),

@@ -30,6 +30,7 @@ const FILTERS = [
   "q",
   "param",
   "job",
+  "jobs",
   "status",
   "reason",
   "caller",
@@ -53,7 +54,7 @@ const STATUSES = [
 const RUN_ID = /^(?:.*-slimfaas-job-|[\w.-]+\/)?([a-z2-7]{16})$/;
 
 /** The filters that only links set, each with a link that removes it. */
-function linkedFilters({ schedule, group, concurrencyKey, activeAt, queuedAt, unresolved }) {
+function linkedFilters({ jobs, schedule, group, concurrencyKey, activeAt, queuedAt, unresolved }) {
   const chip = (name, text) =>
     h(
       "a",
@@ -66,6 +67,7 @@ function linkedFilters({ schedule, group, concurrencyKey, activeAt, queuedAt, un
     );
   const at = (ms) => (typeof ms === "number" ? fullTime(ms) : ms);
   const chips = [
+    jobs && chip("jobs", `Jobs that match ${jobs}`),
     unresolved &&
       chip("unresolved", `Failures that are not retried${unresolved === "latest" ? ", one of each job" : ""}`),
     schedule && chip("schedule", `Schedule ${schedule}`),
@@ -138,7 +140,7 @@ export function runsView(query) {
       isAllSelected = true;
       redraw();
     };
-    const hasBulkFilter = Object.keys(filter).length > 0 && !filter.unresolved; // bulk actions lack this filter
+    const hasBulkFilter = Object.keys(filter).length > 0 && !filter.unresolved && !filter.jobs; // bulk actions lack both
     const isPageSelected = items.every((run) => selected.has(run.Id) || !may("operate", run.Job));
     const canSelectAll = !isAllSelected && isPageSelected && (next || query.continue) && hasBulkFilter;
     return h(

@@ -1,6 +1,5 @@
 """Plays stories on a simulated service through REST and the command line, and records the facts."""
 
-import heapq
 import re
 import shlex
 from dataclasses import replace
@@ -14,6 +13,7 @@ from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.simulation.months.facts import DAY, Facts, Job, Span, text
 from tests.simulation.months.judge import Judge
 from tests.simulation.months.ledger import runs_of, work_of
+from tests.simulation.months.player import Player
 
 GAUGE = re.compile(r'\nslimfaas_jobs_missing_times{definition="(.+)"} (.+)')
 FOR_EVER = 1000 * DAY
@@ -21,41 +21,14 @@ TOKENS = {"admin": "admin", "operator": "operate", "reader": "read"}
 WEBHOOKS = {"ops": {"Url": "http://127.0.0.1/unused", "Faults": True}}
 
 
-class World:
-    """A story is a Python generator that acts on the world, and yields the seconds that it then waits."""
-
+class World(Player):
     def __init__(self, seed, start):
         settings = {"SlimFaas__TrustedNetworks": "none"}
-        self.simulation = Simulation({}, start=text(start), seed=seed, tokens=TOKENS, settings=settings)
+        super().__init__(Simulation({}, start=text(start), seed=seed, tokens=TOKENS, settings=settings), start)
         self.clients = {name: Client(self.simulation.url, token=each) for name, each in self.simulation.tokens.items()}
         self.clients["stranger"] = Client(self.simulation.url, token="")
-        self.now, self.facts = start, Facts()
-        self.diary = []
-        """What has happened, as the time, the job and a text."""
+        self.facts = Facts()
         self._outcomes, self._next_outcomes, self._numbers = {}, {}, count()
-        self._stories, self._story_numbers = [], count()
-
-    def play(self, stories, observers=(), before_step=lambda: None):
-        """Until all stories have ended. `observers` are stories too, but endless ones."""
-        for story in (*observers, *stories):
-            self.start(story)
-        while len(self._stories) > len(observers):
-            due, number, story = heapq.heappop(self._stories)
-            if due > self.now:
-                self.advance(due - self.now)
-            before_step()
-            if (seconds := next(story, None)) is not None:
-                heapq.heappush(self._stories, (self.now + round(seconds), number, story))
-
-    def start(self, story):
-        heapq.heappush(self._stories, (self.now, next(self._story_numbers), story))
-
-    def advance(self, seconds):
-        self.simulation.advance(seconds)
-        self.now += seconds
-
-    def note(self, job, what):
-        self.diary.append((self.now, job and job.name, what))
 
     def judge(self, job):
         return Judge(self.facts, job, runs_of(self.simulation.attempts), self.now)

@@ -16,11 +16,14 @@ from dataclasses import dataclass
 from math import inf
 
 from tests.simulation.deadlines.facts import Job, Work, key_of
-from tests.simulation.months.facts import DAY, MINUTE, text
+from tests.simulation.months.facts import DAY, HOUR, MINUTE, text
 from tests.simulation.months.verdicts import Bounds
 
 PROMISED = 2 * MINUTE
 """From a deadline to its message."""
+
+FURTHER_MISSES = HOUR
+"""While a job's fault is open, the manual promises a message about further misses only once in this time."""
 
 MOMENT = 2
 """From a program's exit to the record of it."""
@@ -118,13 +121,16 @@ def wrong_messages(pieces, entries, facts):
     """`entries` are the faults `WorkLate` of one job in the messages, each with its time and its list."""
     named_at = [at for at, name, _ in entries if name != "Ended"]
     for piece in pieces:
-        due = facts.after_outages(piece.deadline.upper, PROMISED)
+        earlier = [each for each in entries if each.at < piece.deadline.upper]
+        is_open = earlier and earlier[-1].list != "Ended"
+        quiet_until = max(each.at for each in earlier if each.list == "Began") + FURTHER_MISSES if is_open else -inf
+        due = facts.after_outages(max(piece.deadline.upper, quiet_until), PROMISED)
         if piece.is_late(due) and not any(piece.deadline.lower <= at <= due for at in named_at):
             yield "a miss is not sent within two minutes", due, piece
     began_at = None
     for at, name, entry in entries:
         if name == "Began":
-            began_at = at
+            began_at = began_at or at
             if not any(each.may_be_late(at) for each in pieces):
                 yield "work that is on time is sent", at, entry
         elif name == "Ended":

@@ -42,6 +42,7 @@ class Progress(msgspec.Struct, frozen=True, rename="pascal", gc=False):
 @added(3, "group", "progress", optional=True)
 @added(3, "requeues", "requeued_as", "replaced_by", "concurrency_key", "exit_code", optional=True)
 @added(11, "scheduled_date", "stopping", optional=True)
+@added(12, "done_by_timestamp", "succeeded_late", optional=True)
 class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     """One run in a list. `Name` is that of its Kubernetes Job; `PositionInQueue` starts at 1, -1 once admitted.
 
@@ -54,6 +55,7 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     `ExitCode` is that of the last attempt, and absent unless that has exited.
     `ScheduledDate` is the day that a scheduled run is for, in its schedule's zone.
     `Stopping` is absent unless the run is being stopped, as after a cancellation.
+    `DoneByTimestamp` is its deadline, if it has one. `SucceededLate` is absent unless it has succeeded after that.
     """
 
     id: str
@@ -79,6 +81,8 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     exit_code: int | msgspec.UnsetType = msgspec.UNSET
     scheduled_date: str | msgspec.UnsetType = msgspec.UNSET
     stopping: bool | msgspec.UnsetType = msgspec.UNSET
+    done_by_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    succeeded_late: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):

@@ -502,6 +502,9 @@ VIEWS = {
     ),
     "RunPage/retried": RunPage((RunRow("id", "name", RunStatus.FAILED, -1, AT, retried=True),)),
     "RunPage/stopping": RunPage((RunRow("id", "name", RunStatus.RUNNING, -1, AT, stopping=True),)),
+    "RunPage/late": RunPage(
+        (RunRow("id", "name", RunStatus.SUCCEEDED, -1, AT, done_by_timestamp=AT, succeeded_late=True),)
+    ),
     "RunPage/day": RunPage((RunRow("id", "name", RunStatus.QUEUED, 1, AT, scheduled_date="2026-03-01"),)),
     "RunDetail/group": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, group="other", progress=Progress(10, 1, 2, 3, 4)),

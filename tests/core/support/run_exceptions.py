@@ -95,6 +95,7 @@ NEW_ITEM = _AS_OTHER_JOB | {
 
 _ADDED_BY_ROUTE = "the route adds it to the response, and no form of the run has it"
 _ONLY_FOR_ALERTS = "only the folds for alerts below event level 11 read it"
+_FROM_THE_DEADLINE = "it is computed from the deadline and the end for each request"
 NEVER_SET = {
     "QueuedRun": {"is_requested": _ONLY_FOR_ALERTS},
     "Run": {
@@ -106,11 +107,13 @@ NEVER_SET = {
     "StoredRun": {"instead_of": "only a scheduled run after a move has it, and no other form copies it"},
     "RunJson": {
         "estimated_start_timestamp": "it is computed for each request",
+        "succeeded_late": _FROM_THE_DEADLINE,
         **dict.fromkeys(("logs_url", "result", "result_truncated", "result_masked"), _ADDED_BY_ROUTE),
     },
     "HistoryRunDetailJson": {
         "result_masked": "it is inferred from the result for each request",
         "result_withheld": "only external callers get it",
+        "succeeded_late": _FROM_THE_DEADLINE,
         **dict.fromkeys(("logs_url", "estimated_start_timestamp"), _ADDED_BY_ROUTE),
     },
 }

@@ -9,7 +9,7 @@ hours, a job that runs every minute and has failed once has three marks:
 
 The axis is cut into sixty *slices*. Whatever ends in one slice is close enough to merge. So a source may add up each
 slice by itself, and a lane never holds more than one mark for each kind and slice. Skipped times that were
-made up count as a kind of their own.
+made up count as a kind of their own, and so do marks with a late success.
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ class MarkKind(enum.StrEnum):
     RUNNING = "Running"
     SKIPPED = "Skipped"
     COMING = "Coming"
+    DEADLINE = "Deadline"
 
 
 class Mark(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True, gc=False):
@@ -40,10 +41,12 @@ class Mark(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True, gc=
 
     A run lasts from its start to its end, or until now, and may reach beyond the axis. If it never started, both times
     are its end. `MadeUp` counts the skipped times that have since got a successful run of their own.
+    `Late` counts the runs that have succeeded after their deadline. A `Deadline` has no `Id`, and a rough `Count`.
 
     Dense lanes are approximate, but no failed run is left out. A band of successes may begin too late if they overlap.
-    A job with thousands of failed or cancelled runs may have its runs by whole hours, without ids. If a job's schedules
-    have over 100 different timings, or thousands of skips, bands of their times may be too short and count too few.
+    A job with thousands of failed or cancelled runs may have its runs by whole hours, without ids or `Late`. If a job's
+    schedules have over 100 different timings, or thousands of skips, bands of their times may be too short and count
+    too few.
     """
 
     kind: MarkKind
@@ -52,11 +55,12 @@ class Mark(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True, gc=
     count: int
     id: str = ""
     made_up: int = 0
+    late: int = 0
 
     @property
-    def is_made_up(self) -> bool:
-        """Such marks merge only with each other, so that a lane shows which times still have no run."""
-        return self.made_up == self.count
+    def stands_apart(self) -> bool:
+        """Such marks merge only with each other, so that a lane shows which times were made up, or done late."""
+        return self.made_up == self.count or self.late > 0
 
 
 class Axis(NamedTuple):
@@ -86,7 +90,7 @@ class LaneBuilder:
         """Add a mark, unless it is outside the axis."""
         if mark.to_ms < self._axis.from_ms or mark.from_ms >= self._axis.to_ms:
             return
-        key = mark.kind, mark.is_made_up, self._axis.slice_of(mark.to_ms)
+        key = mark.kind, mark.stands_apart, self._axis.slice_of(mark.to_ms)
         known = self._marks.get(key)
         self._marks[key] = mark if known is None else _band(known, mark)
 
@@ -98,6 +102,14 @@ class LaneBuilder:
     def marks(self) -> list[Mark]:
         """The merged marks."""
         return lane_of(self._axis, self._marks.values())
+
+
+def deadline_marks(axis: Axis, deadlines: Iterable[int]) -> list[Mark]:
+    """The marks of those deadlines that lie on the axis."""
+    lane = LaneBuilder(axis)
+    for at in set(deadlines):
+        lane.add(Mark(MarkKind.DEADLINE, at, at, 1))
+    return lane.marks()
 
 
 def lane_of(axis: Axis, marks: Iterable[Mark]) -> list[Mark]:
@@ -112,8 +124,8 @@ def lane_of(axis: Axis, marks: Iterable[Mark]) -> list[Mark]:
 
 def _merged(marks: Iterable[Mark], distance_ms: int) -> list[Mark]:
     merged: list[Mark] = []
-    for mark in sorted(marks, key=lambda mark: (mark.kind, mark.is_made_up, mark.from_ms)):
-        is_alike = merged and merged[-1].kind is mark.kind and merged[-1].is_made_up == mark.is_made_up
+    for mark in sorted(marks, key=lambda mark: (mark.kind, mark.stands_apart, mark.from_ms)):
+        is_alike = merged and merged[-1].kind is mark.kind and merged[-1].stands_apart == mark.stands_apart
         if is_alike and mark.from_ms - merged[-1].to_ms < distance_ms:
             merged[-1] = _band(merged[-1], mark)
         else:
@@ -124,4 +136,5 @@ def _merged(marks: Iterable[Mark], distance_ms: int) -> list[Mark]:
 def _band(one: Mark, other: Mark) -> Mark:
     from_ms = min(one.from_ms, other.from_ms)
     to_ms = max(one.to_ms, other.to_ms)
-    return Mark(one.kind, from_ms, to_ms, one.count + other.count, made_up=one.made_up + other.made_up)
+    made_up = one.made_up + other.made_up
+    return Mark(one.kind, from_ms, to_ms, one.count + other.count, made_up=made_up, late=one.late + other.late)

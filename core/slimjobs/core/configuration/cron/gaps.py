@@ -21,16 +21,16 @@ def longest_gap_seconds(expressions: tuple[CronExpression, ...]) -> int:
     """The longest gap between the times of these expressions in one time zone, without clock changes."""
 
     @cache
-    def times_of_day(is_on: tuple[bool, ...]) -> tuple[int, int, int]:
+    def summary_of_day(is_on: tuple[bool, ...]) -> tuple[int, int, int]:
         """The first time, the last time and the longest gap of a day on which these expressions match."""
         due = (each for each, matches in zip(expressions, is_on, strict=True) if matches)
-        times = sorted({time for each in due for time in _times_of_day(each)})
+        times = sorted({time for each in due for time in times_of_day(each)})
         return times[0], times[-1], max((later - earlier for earlier, later in pairwise(times)), default=0)
 
     longest, previous = 0, None
     for day in _days_to_search(*expressions):
         if any(is_on := tuple(matches_day(each, day) for each in expressions)):
-            first, last, gap = times_of_day(is_on)
+            first, last, gap = summary_of_day(is_on)
             longest = max(longest, gap, 0 if previous is None else day * DAY_SECONDS + first - previous)
             previous = day * DAY_SECONDS + last
     return longest
@@ -38,7 +38,7 @@ def longest_gap_seconds(expressions: tuple[CronExpression, ...]) -> int:
 
 def shortest_gap_seconds(expression: CronExpression) -> int:
     """The shortest gap between two times of this expression."""
-    times = _times_of_day(expression)
+    times = times_of_day(expression)
     days_apart, _ = _day_pattern(_only_days(expression))
     return min(later - earlier for earlier, later in pairwise([*times, times[0] + days_apart * DAY_SECONDS]))
 
@@ -46,10 +46,11 @@ def shortest_gap_seconds(expression: CronExpression) -> int:
 def times_within(expression: CronExpression, seconds: int) -> int:
     """How many times of this expression a period of this length has on average."""
     _, share_of_days = _day_pattern(_only_days(expression))
-    return int(len(_times_of_day(expression)) * share_of_days * seconds / DAY_SECONDS)
+    return int(len(times_of_day(expression)) * share_of_days * seconds / DAY_SECONDS)
 
 
-def _times_of_day(expression: CronExpression) -> list[int]:
+def times_of_day(expression: CronExpression) -> list[int]:
+    """The times of a day on which the expression matches, as seconds after midnight."""
     return sorted(3600 * hour + 60 * minute for hour in expression.hours.values for minute in expression.minutes.values)
 
 

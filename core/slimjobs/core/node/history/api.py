@@ -270,9 +270,12 @@ class HistoryQueries(HistoryLookups, Protocol):
         """For each definition with failures in about this period, their share of its outcomes."""
 
     def job_pasts(
-        self, last_ends: Mapping[str, views.LastEnd | None], axis: Axis
+        self, last_ends: Mapping[str, views.LastEnd | None], axis: Axis, with_deadline: Sequence[str] = ()
     ) -> views.HistoryResult[dict[str, JobPast]]:
-        """The lanes of these definitions, which the caller must be allowed to see, and their last runs in full."""
+        """The lanes of these definitions, which the caller must be allowed to see, and their last runs in full.
+
+        The lanes of those `with_deadline` also have the deadlines of their runs.
+        """
 
     def loads(self, at: int, job: str | None = None) -> views.HistoryResult[list[views.JobLoad]]:
         """The jobs that had queued or admitted runs at this time, by name. Raises `HistoryTooLarge`."""

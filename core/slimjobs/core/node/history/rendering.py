@@ -35,7 +35,14 @@ from slimjobs.projections.history import views
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import Sums, percentiles
-from slimjobs.projections.runs.listing import event_detail, id_or_unset, image_digest_of, or_unset, shown_not_before
+from slimjobs.projections.runs.listing import (
+    event_detail,
+    has_succeeded_late,
+    id_or_unset,
+    image_digest_of,
+    or_unset,
+    shown_not_before,
+)
 from slimjobs.projections.runs.parameters import parameter_values, shown_names, visible_values
 from slimjobs.projections.runs.usage import usage_of
 from slimjobs.projections.views import FollowUp, Progress
@@ -146,6 +153,8 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     cpu_seconds: float | msgspec.UnsetType = msgspec.UNSET
     peak_memory_bytes: int | msgspec.UnsetType = msgspec.UNSET
     stopping: bool | msgspec.UnsetType = msgspec.UNSET
+    done_by_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    succeeded_late: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class ListedRunJson(HistoryRunJson, frozen=True):
@@ -154,7 +163,8 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
     `ScheduledTimestamp` is the instant that it is for, if any, and `ScheduledDate` the day of that instant in the
     schedule's zone, as it was recorded. A group has `Progress`, and its items have `Group`.
-    `Requeues`, `RequeuedAs`, `ReplacedBy` and `Stopping` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
+    `Requeues`, `RequeuedAs`, `ReplacedBy`, `Stopping`, `DoneByTimestamp` and `SucceededLate` are as in `RunRow`.
+    Only administrators get `ConcurrencyKey`.
     `ImageDigest` is that of the last attempt that has one. `CpuSeconds` is the sum over its attempts, and
     `PeakMemoryBytes` their maximum. With `results`, it has `Retries`, any `Result`, and what followed a failure, as in
     `HistoryRunDetail`.
@@ -325,9 +335,11 @@ class OutcomeJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
 
 
 class LastRunJson(OutcomeJson, frozen=True):
-    """A job's last run that succeeded or failed. `ExitCode` is that of its last attempt, if that has exited."""
+    """A job's last run that succeeded or failed. Its optional keys are as in `RunRow`."""
 
     exit_code: int | msgspec.UnsetType = msgspec.UNSET
+    done_by_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    succeeded_late: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class RecentJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -422,6 +434,8 @@ def run_json(
         scheduled_timestamp=row.instant if row.instant >= 0 else msgspec.UNSET,
         scheduled_date=row.scheduled_date or msgspec.UNSET,
         stopping=(row.ended_at < 0 and row.was_told_to_stop) or msgspec.UNSET,
+        done_by_timestamp=or_unset(row.deadline),
+        succeeded_late=has_succeeded_late(row) or msgspec.UNSET,
     )
 
 

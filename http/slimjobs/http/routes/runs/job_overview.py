@@ -231,7 +231,8 @@ async def show_overview(api: ApiContext, context: RequestContext, arguments: par
     past: HistoryResult[dict[str, JobPast]] | None = None
     if ends is not None:
         wanted = {row.version.name: last_ends.get(row.version.name) for row in page.rows}
-        past = await _from_history(api, viewer, index, lambda history: history.job_pasts(wanted, axis))
+        with_deadline = [row.version.name for row in page.rows if row.version.definition.done_by is not None]
+        past = await _from_history(api, viewer, index, lambda history: history.job_pasts(wanted, axis, with_deadline))
     pasts = {} if past is None else past.value
     overview = OverviewJson(
         total=page.matches,
@@ -312,8 +313,17 @@ def _last_run_json(run: RunOfJob | None) -> LastRunJson | None:
     if run is None:
         return None
     row = run.row
-    status = HistoryStatus(row.status)
-    return LastRunJson(row.id, run.job, status, row.reason, row.start_timestamp, row.finish_timestamp, row.exit_code)
+    return LastRunJson(
+        id=row.id,
+        job=run.job,
+        status=HistoryStatus(row.status),
+        reason=row.reason,
+        start_timestamp=row.start_timestamp,
+        finish_timestamp=row.finish_timestamp,
+        exit_code=row.exit_code,
+        done_by_timestamp=row.done_by_timestamp,
+        succeeded_late=row.succeeded_late,
+    )
 
 
 def _run_json(run: RunOfJob, viewer: Rights) -> OverviewRunJson:

@@ -2,7 +2,8 @@
 
 Most runs succeed. The index of outcomes counts them for each slice of the axis, and only the first few and the last
 of a slice are read. Other runs have an index of their own, and each is read, so that no failure is overlooked. If a job
-has too many of those too, its lane is drawn from the sums of hours.
+has too many of those too, its lane is drawn from the sums of hours. Late successes are counted in a table of their own.
+Deadlines are read from one run of each kind and slice.
 
 Indexes know neither the owner of a run nor the name under which it used Default. So a caller that may see only its own
 runs, or only some of those names, has all of them read.
@@ -10,7 +11,7 @@ runs, or only some of those names, has all of them read.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
@@ -24,7 +25,7 @@ from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
 from slimjobs.eventlog.events.runs import CANCELLED, RunId, run_id_text
 from slimjobs.eventlog.utc import DAY_MS
-from slimjobs.projections.history.marks import Axis, LaneBuilder, Mark, MarkKind
+from slimjobs.projections.history.marks import Axis, LaneBuilder, Mark, MarkKind, deadline_marks
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN
 from slimjobs.projections.history.statistics import HOURLY_STEP_MS, Sums
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
@@ -64,6 +65,7 @@ _SLICES: Final = f"""WITH RECURSIVE slices (number, at) AS (
 ) SELECT
     at,
     (SELECT count(*) FROM {_IN_SLICE}) AS outcomes,
+    CASE WHEN {{has_late}} THEN (SELECT count(*) FROM {_IN_SLICE} AND +seq IN late_successes) ELSE 0 END AS late,
     (SELECT min(start) FROM (
         SELECT {_START} AS start FROM {_IN_SLICE} AND {_SUCCEEDED} ORDER BY ended_at LIMIT {SAMPLED_SUCCESSES}
     )) AS start,
@@ -81,6 +83,7 @@ class _Runs(msgspec.Struct, array_like=True, gc=False):
     start: int
     end: int
     count: int
+    late: int
     hex_id: str
 
 
@@ -97,21 +100,31 @@ class LaneQuery:
         self._names = names
         self._summed: set[str] = set()
         """The jobs that have too many unsuccessful runs to read."""
+        self._samples = defaultdict[str, list[RunId]](list)
+        """By definition, one run for each part of its marks."""
 
-    def lanes(self) -> dict[str, list[Mark]]:
-        """The marks of the runs and of the skipped times, by definition."""
+    def lanes(self, with_deadline: Sequence[str] = ()) -> dict[str, list[Mark]]:
+        """The marks of the runs and of the skipped times by definition, and for some of them those of deadlines."""
+        lanes = self._runs_and_skips()
+        for name in with_deadline:
+            self._check_cancelled()
+            runs = self._tables.runs(self._samples[name])
+            lanes[name] += deadline_marks(self._axis, (run.deadline for run in runs if run.deadline is not None))
+        return lanes
+
+    def _runs_and_skips(self) -> dict[str, list[Mark]]:
         lanes = {name: LaneBuilder(self._axis) for name in self._names}
         if (owner := self._scope.viewer.only_owner) is not None:
             where, first, last = self._on_axis(self._axis.from_ms)
-            _add_runs(lanes, self._scan("INDEXED BY runs_by_caller", own_runs(where, owner), first, last))
+            self._add_runs(lanes, self._scan("INDEXED BY runs_by_caller", own_runs(where, owner), first, last))
             return {name: lane.marks() for name, lane in lanes.items()}
-        _add_runs(lanes, self._unsuccessful())
+        self._add_runs(lanes, self._unsuccessful())
         for name in self._names:
             if name in self._summed:
                 lanes[name] = self._from_sums(name)
             else:
                 self._add_successes(name, lanes[name])
-        _add_runs(lanes, self._unfinished_at_end())
+        self._add_runs(lanes, self._unfinished_at_end())
         skips = SkipMarkQuery(self._tables, self._scope, self._names, self._axis, self._check_cancelled)
         for name, mark in skips.marks():
             lanes[name].add(mark)
@@ -165,9 +178,9 @@ class LaneQuery:
             groups = self._tables.tuples(
                 _Runs,
                 "lowest, job, coalesce((SELECT name FROM definitions WHERE number = definition), job),"
-                "kind, start, finish, total, hex(id)",
+                "kind, start, finish, total, late, hex(id)",
                 f"""SELECT min(seq) AS lowest, job, definition, kind, min(start) AS start, max(finish) AS finish,
-                    count(*) AS total, id
+                    count(*) AS total, sum(seq IN late_successes) AS late, id
                 FROM ({chunk}) GROUP BY job, definition, kind, finish >= ?, (finish - ?) / ?""",
                 (axis.now_ms, *where.parameters, axis.to_ms, axis.from_ms, axis.slice_ms),
             )
@@ -181,24 +194,39 @@ class LaneQuery:
         self._check_cancelled()
         axis, viewer = self._axis, self._scope.viewer
         where = visible(self._scope) if name == DEFAULT_DEFINITION and not viewer.sees_all_jobs else Conditions()
+        has_late = self._tables.number("SELECT EXISTS (SELECT 1 FROM late_successes)")
         rows = self._tables.tuples(
-            tuple[int, int, int | None, int | None, str],
-            "at, outcomes, start, ended_at, hex(id)",
-            f"SELECT * FROM ({_SLICES.format(visible=where.sql)}) LEFT JOIN runs ON seq = last",
-            (axis.from_ms, axis.to_ms, axis.slice_ms, viewer.has_role, name, *where.parameters * 3),
+            tuple[int, int, int, int | None, int | None, str],
+            "at, outcomes, late, start, ended_at, hex(id)",
+            f"SELECT * FROM ({_SLICES.format(visible=where.sql, has_late=has_late)}) LEFT JOIN runs ON seq = last",
+            (axis.from_ms, axis.to_ms, axis.slice_ms, viewer.has_role, name, *where.parameters * 4),
         )
         outcomes = Counter[int]()
+        late = Counter[int]()
         spans: dict[int, tuple[int, int, str]] = {}
-        for at, count, start, end, hex_id in rows:
+        for at, count, late_count, start, end, hex_id in rows:
             number = axis.slice_of(at)
             outcomes[number] += count
+            late[number] += late_count
             if start is not None and end is not None:
                 other_start, other_end, _ = spans.get(number, (start, end, ""))  # from another version
                 spans[number] = min(start, other_start), max(end, other_end), hex_id
         for number, (start, end, hex_id) in spans.items():
             # The failures may include runs whose definition the history lacks, which `outcomes` does not count.
             count = max(outcomes[number] - lane.count_in(MarkKind.FAILED, number), 1)
-            lane.add(_mark(MarkKind.SUCCEEDED, start, end, count, hex_id))
+            self._add(name, lane, Mark(MarkKind.SUCCEEDED, start, end, count, late=late[number]), hex_id)
+
+    def _add_runs(self, lanes: dict[str, LaneBuilder], found: Iterator[_Runs]) -> None:
+        for runs in found:
+            if runs.definition in lanes:
+                mark = Mark(runs.kind, runs.start, runs.end, runs.count, late=runs.late)
+                self._add(runs.definition, lanes[runs.definition], mark, runs.hex_id)
+
+    def _add(self, name: str, lane: LaneBuilder, mark: Mark, hex_id: str) -> None:
+        """`hex_id` is that of one of the mark's runs."""
+        run = RunId(bytes.fromhex(hex_id))
+        self._samples[name].append(run)
+        lane.add(msgspec.structs.replace(mark, id=run_id_text(run)) if mark.count == 1 else mark)
 
     def _from_sums(self, job: str) -> LaneBuilder:
         """A lane with a mark for each kind of run in each hour."""
@@ -230,13 +258,3 @@ def _with_status(conditions: Conditions, status: HistoryStatus) -> Conditions:
     where = conditions.copy()
     where.add(f"status = ? AND {NOT_SUCCEEDED}", STATUS_CODES[status])
     return where
-
-
-def _add_runs(lanes: dict[str, LaneBuilder], found: Iterator[_Runs]) -> None:
-    for runs in found:
-        if runs.definition in lanes:
-            lanes[runs.definition].add(_mark(runs.kind, runs.start, runs.end, runs.count, runs.hex_id))
-
-
-def _mark(kind: MarkKind, start: int, end: int, count: int, hex_id: str) -> Mark:
-    return Mark(kind, start, end, count, run_id_text(RunId(bytes.fromhex(hex_id))) if count == 1 else "")

@@ -9,6 +9,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from msgspec import UNSET
+
 from slimjobs.core.node.history.api import HistoryUnavailable
 from slimjobs.core.node.history.queries import overview
 from slimjobs.core.node.history.queries.comparison import USUAL_RUNS, ComparisonQuery
@@ -28,7 +30,7 @@ from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.history.statistics import DAILY_STEP_MS, HOURLY_STEP_MS
 from slimjobs.projections.history.views import HistoryStatus, LastEnd, RunFilter, StatsFilter, SummedOver
-from slimjobs.projections.runs.listing import or_unset
+from slimjobs.projections.runs.listing import has_succeeded_late, or_unset
 from slimjobs.projections.state import DEFAULT_DEFINITION
 
 MAX_OWN_RUNS: Final = 5000
@@ -137,8 +139,17 @@ def with_usual_duration(
     if not rows or not scope.includes_run(rows[0]):
         return None, None
     run = rows[0]
-    times = run.admitted_at, run.ended_at
-    last_run = LastRunJson(run_id_text(run.id), run.job, run.status, run.reason, *times, or_unset(run.exit_code))
+    last_run = LastRunJson(
+        id=run_id_text(run.id),
+        job=run.job,
+        status=run.status,
+        reason=run.reason,
+        start_timestamp=run.admitted_at,
+        finish_timestamp=run.ended_at,
+        exit_code=or_unset(run.exit_code),
+        done_by_timestamp=or_unset(run.deadline),
+        succeeded_late=has_succeeded_late(run) or UNSET,
+    )
     return last_run, _usual_ms(tables, scope, run, take_memory)
 
 

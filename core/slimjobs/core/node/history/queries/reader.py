@@ -563,11 +563,12 @@ class HistoryReader:
 
     @_query
     def job_pasts(
-        self, last_ends: Mapping[str, views.LastEnd | None], axis: Axis
+        self, last_ends: Mapping[str, views.LastEnd | None], axis: Axis, with_deadline: Sequence[str] = ()
     ) -> views.HistoryResult[dict[str, api.JobPast]]:
         """See `HistoryQueries`."""
         axis = axis._replace(now_ms=max(axis.now_ms, self.progress.at))  # a run may have ended since the request came
-        marks = lanes.LaneQuery(self.tables, self._scope, list(last_ends), axis, self._is_cancelled).lanes()
+        query = lanes.LaneQuery(self.tables, self._scope, list(last_ends), axis, self._is_cancelled)
+        marks = query.lanes(with_deadline)
         pasts = {}
         for name, end in last_ends.items():
             last_run, usual_ms = last_runs.with_usual_duration(self.tables, self._scope, end, self._take_memory)

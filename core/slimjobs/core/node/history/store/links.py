@@ -14,7 +14,7 @@ S, which gives it the id T, and the new run D makes up for 06:00:
 
 `dismissed` has the ids of the runs and schedules that each single dismissal names. With `CatchUpSeconds`,
 `own_time_successes` has the successes that settle no earlier time, and `moved_times` has the times that a run or a
-skip has taken over after a move.
+skip has taken over after a move. `late_successes` has the runs that succeeded after their deadline.
 
 All these tables follow from the stored rows, in whatever order those arrive. So peers do not copy them.
 """
@@ -31,6 +31,7 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import RunDismissed, ScheduleAdded, ScheduleDismissed
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, StoredSkip
+from slimjobs.projections.runs.listing import has_succeeded_late
 
 _LAST_POSITION: Final = (1 << POSITION_BITS) - 1
 
@@ -63,13 +64,16 @@ _LINK_ONLY_PAIRS: Final = f"""UPDATE edits SET new = (
 
 
 def link_runs(connection: sqlite3.Connection, runs: Collection[StoredRun]) -> None:
-    """Add these stored runs to `origins`, `own_time_successes` and `moved_times`."""
+    """Add these stored runs to `origins`, `own_time_successes`, `late_successes` and `moved_times`."""
     instants = {row.seq: row.instant for row in runs if (row.schedule or row.retry_of) and row.group is None}
     if instants:
         connection.execute(_LINK_RUNS, (msgspec.json.encode(instants).decode(),))
     successes = [(row.seq,) for row in runs if row.seq in instants and row.settles_only_own_time]
     if successes:
         connection.executemany("INSERT OR IGNORE INTO own_time_successes VALUES (?)", successes)
+    late = [(row.seq,) for row in runs if has_succeeded_late(row)]
+    if late:
+        connection.executemany("INSERT OR IGNORE INTO late_successes VALUES (?)", late)
     link_moved_times(connection, runs)
 
 

@@ -138,6 +138,9 @@ CREATE TRIGGER IF NOT EXISTS drop_links_of_run AFTER DELETE ON runs BEGIN
     DELETE FROM own_time_successes WHERE seq = old.seq; DELETE FROM moved_times WHERE seq = old.seq; END;
 CREATE TRIGGER IF NOT EXISTS drop_links_of_skip AFTER DELETE ON skips BEGIN
     DELETE FROM moved_times WHERE seq = old.seq; END;
+CREATE TABLE IF NOT EXISTS late_successes (seq INTEGER PRIMARY KEY);
+CREATE TRIGGER IF NOT EXISTS drop_late_success AFTER DELETE ON runs BEGIN
+    DELETE FROM late_successes WHERE seq = old.seq; END;
 """
 
 _DAMAGE_CODES: Final = frozenset(

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.advice.bound_warnings import declared_bound_warnings, has_ends
+from slimjobs.core.configuration.advice.done_by_advice import done_by_advice
 from slimjobs.core.configuration.advice.job_warnings import configuration_warnings
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.webhooks import WebhookFormat, http_webhooks, keys_unused_by_mail
@@ -59,6 +60,7 @@ def warnings_about(
         _doubtful_webhooks,
         _unusable_hooks,
         _schedules_outside_bounds,
+        done_by_advice,
     ):
         yield from check(configuration)
     is_enforced = orchestrator is OrchestratorKind.PROCESS and _enforces_resources()

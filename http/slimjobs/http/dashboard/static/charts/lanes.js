@@ -79,7 +79,7 @@ function describe(mark) {
   const period = `from ${timeRange(mark.From, mark.To)}`;
   const lead = mark.Kind === "Skipped" ? "No run for " : "";
   const late = mark.Late ? `, ${number(mark.Late)} of them late` : "";
-  if (mark.Kind === "Deadline" && mark.From === mark.To) return `Deadline at ${start}`;
+  if (mark.Kind === "Deadline") return mark.From === mark.To ? `Deadline at ${start}` : `Deadlines ${period}`;
   if (!mark.Id) return `${lead}${count(mark.Count, KINDS[mark.Kind].noun)} ${period}${madeUpText(mark)}${late}`;
   if (mark.Kind === "Coming") return `Coming at ${start}`;
   if (mark.Kind === "Skipped") return `No run at ${start}${madeUpText(mark)}`;

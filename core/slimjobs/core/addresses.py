@@ -9,6 +9,8 @@ from typing import Final
 IpAddress = IPv4Address | IPv6Address
 HOST_BITS: Final = 64
 
+_INTERNAL_DOMAINS: Final = (".localhost", ".local", ".internal", ".home.arpa", ".svc")
+
 
 def parse_address(text: str) -> IpAddress | None:
     """The address in this text, or None. An IPv4-mapped IPv6 address becomes the IPv4 address."""
@@ -25,6 +27,13 @@ def is_local(peer: str, own: str) -> bool:
     """Whether a connection between these addresses stays inside this machine or pod."""
     address = parse_address(peer)
     return address is not None and (address.is_loopback or address == parse_address(own))
+
+
+def is_internal_host(host: str) -> bool:
+    """Whether this is a loopback or private address, or a name that cannot exist in the public DNS."""
+    if (address := parse_address(host)) is not None:
+        return not address.is_global
+    return "." not in host or host.endswith(_INTERNAL_DOMAINS)
 
 
 @lru_cache(maxsize=256)  # for each new connection, and most come from few addresses

@@ -3,7 +3,6 @@
 import json
 import socket
 import threading
-import time
 from base64 import b64encode
 
 import msgspec
@@ -11,45 +10,25 @@ import pytest
 import trio
 from standardwebhooks import WebhookVerificationError
 
-from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.configuration.fields.webhooks import WebhookFormat
 from slimjobs.core.machine.outputs import StartDelivery
-from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.notifications import connection
 from slimjobs.core.node.notifications import sender as sender_module
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import MAX_OUTPUT_CHARACTERS, render
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
-from slimjobs.core.node.notifications.sender import WebhookSender
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.eventlog.events.notifications import JobOverdue
-from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
+from slimjobs.projections.notifications.tables import Notification, SkippedInstants
 from tests.core.node.notifications.support.receiver import OTHER_SECRET, SECRET, TOKEN, receiver, status
+from tests.core.node.notifications.support.sender import AT, ENDING, FAILED, Sender
 from tests.eventlog.transport.support.certificates import Authority
 from tests.timing import until
 
-AT = 1_700_000_000_123
-ENDING = RunEnding(bytes(10), AT - 9000, AT - 5000, 2, "Error", 3)
-FAILED = Notification("backup", NotifyOutcome.FAILED, "BackoffLimitExceeded", AT, ENDING)
 SUCCEEDED = Notification("backup", NotifyOutcome.SUCCEEDED, "", AT, ENDING)
 SKIPPED = Notification(
     "backup", NotifyOutcome.SCHEDULE_SKIPPED, "Overlap", AT, SkippedInstants(bytes(10), AT - 60_000, AT, 2)
 )
-
-
-class Sender(WebhookSender):
-    def __init__(self, wall_ms=lambda: time.time_ns() // 10**6):
-        super().__init__(NoHistory(), NotificationLinks(), wall_ms)
-
-    async def configure(self, **webhook):
-        return await self.configure_all({"ops": webhook})
-
-    async def configure_all(self, webhooks):
-        problems = await self.reload(read_configuration(json.dumps({"Webhooks": webhooks})).configuration.webhooks)
-        return tuple(each.text for each in problems)
-
-    async def error(self, notification=FAILED, webhook="ops"):
-        return (await self.send(StartDelivery(webhook, b"\xff" * 10, notification))).error
 
 
 @pytest.fixture

@@ -108,12 +108,21 @@ def test_run_that_starts_after_the_checks_keeps_its_runner(machine, monkeypatch)
 
 
 def test_runner_gets_no_variable_that_may_be_a_secret(machine):
-    kept = ["DOCKER_HOST=unix:///run/x", 'https_proxy="http://proxy"', "slimfaas__graceseconds=5", "PATH=/bin"]
+    kept = ["DOCKER_HOST=unix:///run/x", "slimfaas__graceseconds=5", "PATH=/bin"]
     add_settings(machine, "OPS_URL='hunter2\nPATH=hunter2'", "# hunter2", "DOCKER_HUB_SECRET=hunter2", *kept)
     machine.install(*CONVERT)
     assert set(kept) < set(machine.layout.runner_settings.read_text().splitlines())
     assert "hunter2" not in machine.layout.runner_settings.read_text()
     assert machine.layout.settings.read_text().count("hunter2") == 4
+
+
+@pytest.mark.parametrize("is_passed", [False, True])
+def test_proxy_reaches_the_runner_only_if_jobs_get_it(machine, is_passed):
+    line = 'https_proxy="http://ada:hunter2@proxy"'
+    add_settings(machine, line, *(["SlimFaas__PassProxyVariables=true"] if is_passed else []))
+    machine.install(*CONVERT)
+    assert line in machine.layout.settings.read_text()
+    assert (line in machine.layout.runner_settings.read_text()) is is_passed
 
 
 def test_key_of_the_jobs_user_goes_to_the_node_and_the_certificate_to_both(machine):

@@ -3,6 +3,9 @@
 A receiver is not trusted. A node uses only the status and `Retry-After` of its response, and reads at most
 `MAX_RESPONSE_BYTES`. A redirect is a status like any other.
 
+Through a proxy, HTTPS takes a tunnel, so the proxy learns only the host and the certificate is still the receiver's.
+Plain HTTP is sent to the proxy with the whole URL, since proxies usually allow tunnels only to port 443.
+
 Mail shares the way to connect, the trusted certificates and the texts of failures.
 """
 
@@ -20,7 +23,8 @@ from typing import Final
 import h11
 import trio
 
-from slimjobs.core.node.notifications.endpoints import Endpoint
+from slimjobs.core.node.notifications.endpoints import Endpoint, Proxy, WebhookError
+from slimjobs.core.node.notifications.proxies import is_cluster_name
 
 MAX_RESPONSE_BYTES: Final = 32 << 10
 _READ_BYTES: Final = 4 << 10
@@ -35,13 +39,16 @@ ADDRESS_SECONDS: Final = 2.0
 MIN_HASHED_CERTIFICATES: Final = 50
 """A directory with fewer certificates probably lacks the public authorities, so the system's bundle is loaded too."""
 
+PROXY_LOGIN_STATUS: Final = 407
+
 CONNECTION_ERRORS: Final = (OSError, ValueError, trio.BrokenResourceError, h11.ProtocolError)
 
 
 class ReceiverConnection:
-    """Takes one request after another, while it `is_reusable`."""
+    """Takes one request after another, while it `is_reusable`. `forwarder` is the proxy that reads them, if any."""
 
-    def __init__(self, stream: trio.abc.Stream, tcp: trio.socket.SocketType) -> None:
+    def __init__(self, stream: trio.abc.Stream, tcp: trio.socket.SocketType, forwarder: Proxy | None = None) -> None:
+        self.forwarder = forwarder
         self._stream = stream
         self._tcp = tcp
         self._http = h11.Connection(h11.CLIENT)
@@ -52,8 +59,15 @@ class ReceiverConnection:
     async def post(self, endpoint: Endpoint, headers: list[tuple[str, str]], body: bytes) -> h11.Response:
         """Returns the head of the response. Raises `CONNECTION_ERRORS`."""
         own = [("Host", endpoint.authority), ("Content-Length", str(len(body))), *endpoint.headers]
-        request = h11.Request(method="POST", target=endpoint.target, headers=own + headers)
-        events = (request, h11.Data(body), h11.EndOfMessage())
+        target = endpoint.target
+        if self.forwarder is not None:
+            target = f"http://{endpoint.authority}{target}"
+            own += self.forwarder.headers
+        return await self.exchange(h11.Request(method="POST", target=target, headers=own + headers), h11.Data(body))
+
+    async def exchange(self, *request: h11.Request | h11.Data) -> h11.Response:
+        """Send a request and its body. Returns the head of the response. Raises `CONNECTION_ERRORS`."""
+        events = (*request, h11.EndOfMessage())
         self._received, self.body = 0, b""
         await self._stream.send_all(b"".join(self._http.send(event) or b"" for event in events))
         while not isinstance(event := await self._next_event(), h11.Response):
@@ -88,12 +102,51 @@ class ReceiverConnection:
 
 
 async def connect(endpoint: Endpoint, thread: trio.CapacityLimiter) -> ReceiverConnection:
-    """Raises `CONNECTION_ERRORS`."""
-    tcp, tls = await open_socket(endpoint.host, endpoint.port, endpoint.is_tls, thread)
-    stream: trio.abc.Stream = trio.SocketStream(tcp)
-    if tls is not None:  # the first request makes the handshake
-        stream = trio.SSLStream(stream, tls, server_hostname=endpoint.host.encode(), https_compatible=True)
-    return ReceiverConnection(stream, tcp)
+    """Raises `CONNECTION_ERRORS`, and `WebhookError` if the proxy is the cause."""
+    proxy = endpoint.proxy
+    if proxy is None or await trio.to_thread.run_sync(
+        is_cluster_name, endpoint.host, abandon_on_cancel=True, limiter=thread
+    ):
+        tcp, tls = await open_socket(endpoint.host, endpoint.port, endpoint.is_tls, thread)
+        return ReceiverConnection(_secured(trio.SocketStream(tcp), tls, endpoint.host), tcp)
+    try:
+        return await _connect_through(proxy, endpoint, thread)
+    except CONNECTION_ERRORS as error:
+        raise WebhookError(f"{proxy} cannot be used: {describe_failure(error)}") from None
+
+
+async def _connect_through(proxy: Proxy, endpoint: Endpoint, thread: trio.CapacityLimiter) -> ReceiverConnection:
+    tcp, tls = await open_socket(proxy.host, proxy.port, proxy.is_tls or endpoint.is_tls, thread)
+    try:
+        stream = _secured(trio.SocketStream(tcp), tls if proxy.is_tls else None, proxy.host)
+        if isinstance(stream, trio.SSLStream):
+            await stream.do_handshake()
+        if not endpoint.is_tls:
+            return ReceiverConnection(stream, tcp, proxy)
+        host = f"[{endpoint.host}]" if ":" in endpoint.host else endpoint.host
+        target = f"{host}:{endpoint.port}"
+        request = h11.Request(method="CONNECT", target=target, headers=[("Host", target), *proxy.headers])
+        response = await ReceiverConnection(stream, tcp).exchange(request)
+        if not 200 <= response.status_code < 300:
+            raise WebhookError(describe_refusal(proxy, response.status_code))
+        return ReceiverConnection(_secured(stream, tls, endpoint.host), tcp)
+    except BaseException:
+        tcp.close()
+        raise
+
+
+def _secured(stream: trio.abc.Stream, tls: ssl.SSLContext | None, host: str) -> trio.abc.Stream:
+    """The first request makes the handshake."""
+    return stream if tls is None else trio.SSLStream(stream, tls, server_hostname=host.encode(), https_compatible=True)
+
+
+def describe_refusal(proxy: Proxy, status: int) -> str:
+    """Describe a status that is the proxy's own."""
+    if status in (401, PROXY_LOGIN_STATUS):
+        hint = "it does not accept the user and password" if proxy.authorization else "it needs a user and password"
+    else:
+        hint = "it cannot reach the webhook's host" if status >= 500 else "let it allow the webhook's host and port"
+    return f"{proxy} refused the request with status {status}; {hint}"
 
 
 async def open_socket(

@@ -37,6 +37,26 @@ class DeliveryResult(NamedTuple):
     """See `DeliveryEnded`."""
 
 
+class Proxy(msgspec.Struct, frozen=True):
+    """An HTTP proxy, and the `variable` that names it. `authorization` is the header for its user and password."""
+
+    variable: str
+    is_tls: bool
+    host: str
+    port: int
+    authorization: str
+
+    @property
+    def headers(self) -> list[tuple[str, str]]:
+        return [("Proxy-Authorization", self.authorization)] if self.authorization else []
+
+    def __str__(self) -> str:
+        return f"the proxy in {self.variable}"
+
+    def __repr__(self) -> str:
+        return "Proxy(...)"
+
+
 class Endpoint(msgspec.Struct, frozen=True):
     """Where and how to post. `authorization` is the header for a user and password in the URL."""
 
@@ -48,6 +68,7 @@ class Endpoint(msgspec.Struct, frozen=True):
     authorization: str
     keys: tuple[bytes, ...]
     format: WebhookFormat
+    proxy: Proxy | None = None
 
     @property
     def headers(self) -> list[tuple[str, str]]:
@@ -64,8 +85,6 @@ def load_endpoint(webhook: Webhook) -> Endpoint | MailUrl:
     if not isinstance(url, SplitResult):
         return url
     keys = () if webhook.secret is None else load_credential(webhook.secret, parse_secrets)
-    user, _, authority = url.netloc.rpartition("@")
-    authorization = user and f"Basic {b64encode(unquote_to_bytes(user if ':' in user else user + ':')).decode()}"
     target = (url.path or "/") + (url.query and f"?{url.query}")
     is_tls = url.scheme == "https"
     port = url.port or (443 if is_tls else 80)
@@ -73,12 +92,18 @@ def load_endpoint(webhook: Webhook) -> Endpoint | MailUrl:
         is_tls=is_tls,
         host=url.hostname or "",
         port=port,
-        authority=authority,
+        authority=url.netloc.rpartition("@")[2],
         target=target,
-        authorization=authorization,
+        authorization=basic_authorization(url),
         keys=keys,
         format=webhook.format,
     )
+
+
+def basic_authorization(url: SplitResult) -> str:
+    """The value of the header for the URL's user and password. Empty if it has none."""
+    user = url.netloc.rpartition("@")[0]
+    return user and f"Basic {b64encode(unquote_to_bytes(user if ':' in user else user + ':')).decode()}"
 
 
 # Not even the name of the file or variable is quoted: it may be the credential itself, under the wrong key.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
@@ -9,6 +10,7 @@ from functools import partial
 from typing import Final
 
 import h11
+import msgspec
 import trio
 
 from slimjobs.core.configuration.fields.webhooks import (
@@ -23,10 +25,18 @@ from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryService
-from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
-from slimjobs.core.node.notifications.endpoints import DeliveryResult, Endpoint, WebhookError, load_endpoint
+from slimjobs.core.node.notifications.connection import (
+    CONNECTION_ERRORS,
+    PROXY_LOGIN_STATUS,
+    ReceiverConnection,
+    connect,
+    describe_failure,
+    describe_refusal,
+)
+from slimjobs.core.node.notifications.endpoints import DeliveryResult, Endpoint, Proxy, WebhookError, load_endpoint
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message, message_headers, render
+from slimjobs.core.node.notifications.proxies import proxy_for
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
 from slimjobs.core.node.notifications.setup_log import SetupParts
 from slimjobs.eventlog.events.notifications import NotificationId
@@ -152,12 +162,20 @@ class WebhookSender:
         if endpoint in self._gone:
             return DeliveryResult(_GONE)
         try:
-            response, body = await self._post(name, endpoint, key, (await make_message()).body(endpoint.format))
+            response, body, forwarder = await self._post(
+                name, endpoint, key, (await make_message()).body(endpoint.format)
+            )
         except trio.TooSlowError:
-            return DeliveryResult(f"no response within {TIMEOUT_SECONDS:g} s", is_timeout=True)
+            route = "" if endpoint.proxy is None else f" through {endpoint.proxy}"
+            return DeliveryResult(f"no response within {TIMEOUT_SECONDS:g} s{route}", is_timeout=True)
+        except WebhookError as error:
+            return DeliveryResult(str(error))
         except CONNECTION_ERRORS as error:
             return DeliveryResult(describe_failure(error))
-        answers = (_answer(endpoint, response, body),)
+        if forwarder is not None and response.status_code == PROXY_LOGIN_STATUS:
+            return DeliveryResult(describe_refusal(forwarder, response.status_code))
+        # A proxy's error page may quote the request, with the proxy's password.
+        answers = (_answer(endpoint, response, b"" if forwarder and forwarder.authorization else body),)
         if 200 <= response.status_code < 300:
             return DeliveryResult(answers=answers)
         if response.status_code == _GONE_STATUS:
@@ -165,8 +183,9 @@ class WebhookSender:
             return DeliveryResult(_GONE, answers=answers)
         hint = ", and redirects are not followed" if 300 <= response.status_code < 400 else ""
         retry_after = dict(response.headers).get(b"retry-after", b"")
+        who = "it" if forwarder is None else f"it or {forwarder}"
         return DeliveryResult(
-            error=f"it responded with status {response.status_code}{hint}",
+            error=f"{who} responded with status {response.status_code}{hint}",
             retry_after_seconds=retry_after_seconds(retry_after, self._wall_ms() / 1000),
             answers=answers,
             is_rejected=response.status_code in _BAD_CONTENT_STATUSES,
@@ -190,18 +209,18 @@ class WebhookSender:
 
     async def _post(
         self, name: str, endpoint: Endpoint, key: NotificationId, body: bytes
-    ) -> tuple[h11.Response, bytes]:
-        """Returns the head of the response, and the beginning of its body."""
+    ) -> tuple[h11.Response, bytes, Proxy | None]:
+        """Returns the head of the response, the beginning of its body, and the proxy that may have made it."""
         headers = message_headers(key, body, endpoint.keys, self._wall_ms() // 1000)
         deadline = trio.current_time() + TIMEOUT_SECONDS
 
-        async def post_on(connection: ReceiverConnection) -> tuple[h11.Response, bytes]:
+        async def post_on(connection: ReceiverConnection) -> tuple[h11.Response, bytes, Proxy | None]:
             is_kept = False
             try:
                 with trio.fail_at(deadline):
                     response = await connection.post(endpoint, headers, body)
                 is_kept = await connection.is_reusable() and len(self._idle) < MAX_IDLE_CONNECTIONS
-                return response, connection.body
+                return response, connection.body, connection.forwarder
             finally:
                 if is_kept:
                     self._idle.append((endpoint, connection))
@@ -237,7 +256,10 @@ def _load_endpoints(webhooks: Mapping[str, Webhook]) -> dict[str, Endpoint | Mai
     endpoints: dict[str, Endpoint | MailUrl | str] = {}
     for name, webhook in webhooks.items():
         try:
-            endpoints[name] = load_endpoint(webhook)
+            endpoint = load_endpoint(webhook)
+            if isinstance(endpoint, Endpoint):
+                endpoint = msgspec.structs.replace(endpoint, proxy=proxy_for(endpoint, os.environ))
+            endpoints[name] = endpoint
         except WebhookError as error:
             endpoints[name] = str(error)
     return endpoints

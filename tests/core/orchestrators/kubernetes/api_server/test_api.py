@@ -428,6 +428,16 @@ async def test_moved_server_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
 # Connections --------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize(("host", "is_direct"), [("10.96.0.1", True), ("api.cluster.test", False)])
+def test_pod_needs_no_exception_for_the_private_address_of_its_api_server(tmp_path, monkeypatch, host, is_direct):
+    monkeypatch.setenv("https_proxy", "http://proxy.test:3128")
+    monkeypatch.setenv("no_proxy", "none.test")
+    (tmp_path / "token").write_text("a-token")
+    (tmp_path / "ca.crt").write_bytes(Certificate.made(tmp_path).file.read_bytes())
+    access = PodAccess(tmp_path, {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": "443"})
+    assert connection_target(access.load()).proxy == (None if is_direct else ("proxy.test", 3128))
+
+
 @pytest.mark.parametrize(("no_proxy", "is_direct"), [("", False), ("127.0.0.1", True)])
 async def test_proxy_is_used_unless_excluded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, no_proxy: str, is_direct: bool

@@ -18,6 +18,7 @@ lazy from kubernetes.client.configuration import Configuration
 lazy from kubernetes.client.rest import should_bypass_proxies
 lazy from kubernetes.config.kube_config import KubeConfigMerger
 
+from slimjobs.core.addresses import is_internal_host
 from slimjobs.core.orchestrators.kubernetes.api_server.lean_client import kubeconfig_loader, lean_client
 lazy from slimjobs.core.orchestrators.kubernetes.api_server.connection import Target
 
@@ -53,6 +54,9 @@ class PodAccess(msgspec.Struct, frozen=True):
             raise AccessUnusable(
                 f"the service account in {self.directory} cannot be used: {describe_error(error)}"
             ) from error
+        # A proxy that is set for webhooks cannot reach the cluster's own address.
+        if is_internal_host(self.environment["KUBERNETES_SERVICE_HOST"]):
+            configuration.proxy = None
         return configuration
 
 

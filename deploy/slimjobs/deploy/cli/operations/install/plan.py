@@ -184,7 +184,8 @@ def _with_separate_users(plan: Plan, settings_text: str) -> Plan:
     if directory != layout.node_state / plan.settings.directory or directory != named:
         steps.append(_directory_step(settings_text, directory, layout))
         settings_text = settings_file.with_directory(settings_text, directory)
-    if (part := settings_file.runner_part(settings_text)) != _text_of(layout.runner_settings, None):
+    part = settings_file.runner_part(settings_text, with_proxies=settings.pass_proxy_variables)
+    if part != _text_of(layout.runner_settings, None):
         steps.append(_extended(layout.runner_settings, "", part, "(the runner's part of the settings)"))
     steps += _service_steps(layout, texts)
     of_node = (*plan.node_needs, *needs.folders_outside(layout.node_state, settings))

@@ -11,6 +11,7 @@ from typing import Final
 
 from slimjobs.core.configuration.settings.host import Environment
 from slimjobs.core.configuration.settings.settings import BY_KEY, Settings, read_settings
+from slimjobs.core.orchestrators.containers.proxies import is_proxy_variable
 from slimjobs.core.orchestrators.process.guard.cgroups import CONTROLLERS, read
 from slimjobs.deploy.cli.installed.environment_file import assignments, entries, ignored_lines
 from slimjobs.deploy.cli.operations.install.layout import Layout
@@ -22,9 +23,7 @@ _HEADER: Final = """\
 """
 
 _RUNNER_HEADER: Final = "# The runner's part of the settings. Do not edit it: `slimjobs install` writes it again.\n"
-_RUNNER_VARIABLES: Final = re.compile(
-    r"PATH|HOME|TZ|TMPDIR|LANG|LC_\w+|LD_\w+|PYTHON[A-Z0-9]+|DOCKER_(HOST|CONFIG)|(?i:(https?|ftp|all|no)_proxy)"
-)
+_RUNNER_VARIABLES: Final = re.compile(r"PATH|HOME|TZ|TMPDIR|LANG|LC_\w+|LD_\w+|PYTHON[A-Z0-9]+|DOCKER_(HOST|CONFIG)")
 """What the runner reads or passes on, besides settings."""
 
 
@@ -38,12 +37,17 @@ def variables_in(text: str, layout: Layout) -> dict[str, str]:
     return assignments(text)
 
 
-def runner_part(text: str) -> str:
+def runner_part(text: str, *, with_proxies: bool) -> str:
     """The runner's lines of these valid settings.
 
     Jobs can read the runner's environment in /proc, and any other variable may be a secret of a hook or a webhook.
+    A proxy's URL may have a password, so the runner gets it only `with_proxies`, to pass it on.
     """
-    kept = (line for name, line in entries(text) if name.casefold() in BY_KEY or _RUNNER_VARIABLES.fullmatch(name))
+    kept = (
+        line
+        for name, line in entries(text)
+        if name.casefold() in BY_KEY or _RUNNER_VARIABLES.fullmatch(name) or (with_proxies and is_proxy_variable(name))
+    )
     return _RUNNER_HEADER + "".join(f"{line.lstrip()}\n" for line in kept)
 
 

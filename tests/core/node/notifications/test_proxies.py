@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 import trio
 
-from slimjobs.core.configuration.fields.webhooks import Credential, Webhook
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.node.notifications import connection, proxies
 from slimjobs.core.node.notifications import sender as sender_module
 from slimjobs.core.node.notifications.endpoints import Proxy, WebhookError, load_endpoint
@@ -27,7 +27,8 @@ BOTH = {"HTTPS_PROXY": "http://proxy.test:3128", "HTTP_PROXY": "http://proxy.tes
 
 
 def proxy_for(url, **variables):
-    return proxies.proxy_for(load_endpoint(Webhook(Credential("Url", url))), variables)
+    webhook = read_configuration(json.dumps({"Webhooks": {"ops": {"Url": url}}})).configuration.webhooks["ops"]
+    return proxies.proxy_for(load_endpoint(webhook), variables)
 
 
 @pytest.mark.parametrize(
@@ -218,7 +219,8 @@ def test_node_and_test_message_reach_a_host_that_only_the_proxy_knows(certificat
         check = [*launcher, *CURRENT.program, "check", "--send-test", str(file)]
         checked = subprocess.run(check, env=environment({"HTTPS_PROXY": proxy.url}), capture_output=True, text=True)
         assert [each.json["type"] for each in server.requests] == ["webhook.test"]
-        assert "the proxy in HTTPS_PROXY refused" in checked.stdout + checked.stderr
+        refused = "the proxy in HTTPS_PROXY refused"
+        assert refused in checked.stdout + checked.stderr
 
         settings = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": file}
         running = node(tmp_path / "data", HTTPS_PROXY=proxy.url, SlimFaas__LogLevel="debug", **settings)
@@ -226,7 +228,8 @@ def test_node_and_test_message_reach_a_host_that_only_the_proxy_knows(certificat
         with running:
             running.request("POST", "/job/export")
             until(lambda: len(server.requests) == 2, "the notification arrives")
-            until(lambda: "the proxy in HTTPS_PROXY refused" in running.output, "the refusal is logged")
+            until(lambda: refused in str(running.request("GET", "/attention").body), "the refusal is shown")
+            running.stop()
         assert server.requests[1].verify()["type"] == "run.failed"
         login = b64encode(f"{USER}:{PASSWORD}".encode()).decode()
         for secret in (PASSWORD, login):

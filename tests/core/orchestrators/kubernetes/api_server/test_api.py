@@ -14,8 +14,9 @@ from kubernetes.client.configuration import Configuration
 
 from slimjobs.core.orchestrators.kubernetes.api_server import api as module
 from slimjobs.core.orchestrators.kubernetes.api_server import client
+from slimjobs.core.orchestrators.kubernetes.api_server.access import PodAccess, connection_target
 from slimjobs.core.orchestrators.kubernetes.api_server.connection import ApiConnection, Target, connect
-from tests.core.orchestrators.kubernetes.support.clients import access_to
+from tests.core.orchestrators.kubernetes.support.clients import Certificate, access_to
 from tests.core.orchestrators.kubernetes.support.scripted_server import CHUNKED, Exchange, client_of, scripted_server
 from tests.eventlog.transport.support.certificates import Authority
 from tests.timing import until

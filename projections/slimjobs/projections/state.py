@@ -502,12 +502,16 @@ class Restrictions(msgspec.Struct, array_like=True):
 
 
 @added(3)
+@added(12, "is_paused_copy", "copy_resumed_at")
 class Pools(msgspec.Struct, array_like=True):
     """The slots of declared and retired pools, the pauses of pools, and when a pause last began, changed or ended."""
 
     slots: dict[str, int] = {}
     pauses: dict[str, Restriction] = {}
     changed_at: int = 0
+    is_paused_copy: bool = False
+    """Until the pool `all` is resumed, the leader admits no run, sends no notification and scales no service."""
+    copy_resumed_at: int = 0
 
 
 @added(5)

@@ -376,6 +376,7 @@ REQUESTS = {
     "RestrictQueue/pause": RestrictQueue(QueuePaused("fib", AT, "maintenance"), repeated=True),
     "RestrictQueue/resume": RestrictQueue(QueueResumed("fib")),
     "RestrictQueue/limit": RestrictQueue(QueueLimitChanged("fib", 2, AT, "maintenance")),
+    "PausePool/copy": PausePool(PoolPaused("all", is_copy=True)),
     "PausePool/pause": PausePool(PoolPaused("db", AT, "maintenance"), repeated=True),
     "PausePool/resume": PausePool(PoolResumed("db")),
     "Configure/holds": Configure({}, pools=(("db", 5),), min_hold_seconds=(("db", 60),)),

@@ -46,6 +46,7 @@ from slimjobs.eventlog.events.notifications import (
 from slimjobs.eventlog.events.queues import (
     PoolChanged,
     PoolPaused,
+    PoolResumed,
     PoolRetired,
     QueueLimitChanged,
     QueuePaused,
@@ -496,6 +497,10 @@ SMALL_LOGS = {
         [LevelRaised(3), PoolChanged("db", 5), DefinitionDeclared(3, "fib", Source.CONFIGURATION, POOLED)],
         [RunEnqueued(run(number), "fib", 3, Overrides(concurrency_key="acme")) for number in (1, 2)],
         [RunAdmitted(run(1)), RunBound(run(1), "uid"), RunDeleted(run(1)), PoolPaused("all", AT, "why")],
+    ],
+    "paused copy": [
+        *FOUNDING,
+        [LevelRaised(12), PoolPaused("all", is_copy=True), PoolResumed("all"), PoolPaused("all", is_copy=True)],
     ],
     "holds": [
         *FOUNDING,

@@ -8,12 +8,13 @@ import msgspec
 import pytest
 
 from slimjobs.core.decide import commands
+from slimjobs.core.decide.recovery import PAUSE_OF_COPY
 from slimjobs.core.machine.inputs import DiscoveryObserved, ScalingEnded
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.ports import Scaling, Unavailable
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.queues import QueuePaused, QueueResumed
+from slimjobs.eventlog.events.queues import PoolResumed, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import followers, leader_of, three_nodes
@@ -322,3 +323,17 @@ def test_next_leader_continues_the_wait_and_followers_explain_it():
     world.discovery.change("db", ready=True, reason="")
     world.discovery_changed()
     world.run_until(lambda: run_of(1) in world.consistency.state.finished)
+
+
+def test_paused_copy_leaves_a_service_that_the_original_has_woken():
+    scene = Scene()
+    scene.request(trigger(1))
+    scene.make_ready("db")
+    scene.end_runs()
+    scene.request(commands.PausePool(PAUSE_OF_COPY))
+    scene.restart()
+    scene.wait(3 * IDLE_SECONDS)
+    assert scene.replicas("db") == 1
+    scene.request(commands.PausePool(PoolResumed("all")))
+    scene.wait(3 * IDLE_SECONDS)
+    assert scene.replicas("db") == 0

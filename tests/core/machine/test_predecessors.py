@@ -5,14 +5,15 @@ import itertools
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RestrictQueue, RunRequest, Trigger
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, PausePool, RestrictQueue, RunRequest, Trigger
+from slimjobs.core.decide.recovery import PAUSE_OF_COPY
 from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Expire, Phase, Unavailable, Unobserved
 from slimjobs.core.supervisor.foreign_jobs import ABANDONED_TTL_SECONDS
 from slimjobs.eventlog.events.definitions import Overrides, Source
-from slimjobs.eventlog.events.queues import QueueLimitChanged
+from slimjobs.eventlog.events.queues import PoolResumed, QueueLimitChanged
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupRestored
 from slimjobs.projections.snapshot import restore, snapshot_frames
@@ -173,6 +174,21 @@ def test_only_long_finished_jobs_without_ttl_get_one():
         flush(world)
     assert world.now.wall_ms >= finished_for_an_hour
     assert [world.orchestrator.objects[job.name] for job in others] == others
+
+
+def test_paused_copy_sets_no_ttl():
+    world = successor()
+    world.request(PausePool(PAUSE_OF_COPY))
+    old = ended(world, 2)
+    flush(world)
+    world.pass_time(120 * SECOND)
+    flush(world)
+    assert ttl(world, old) is None
+    assert world.wake_at is None or world.wake_at > world.now.monotonic_ns
+    world.request(PausePool(PoolResumed("all")))
+    world.pass_time(SECOND)
+    flush(world)
+    assert ttl(world, old) == ABANDONED_TTL_SECONDS
 
 
 def test_refused_expiry_is_retried_later_and_blocks_no_other():

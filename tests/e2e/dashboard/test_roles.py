@@ -50,7 +50,7 @@ def failed(served):
 
 
 def actions(page):
-    return page.get_by_role("main").get_by_role("button").filter(has_not_text=re.compile("Download|Search"))
+    return page.get_by_role("main").get_by_role("button").filter(has_not_text=re.compile("Download|Search|Filter"))
 
 
 def test_read_sees_its_jobs_and_has_no_actions(page, served, failed):

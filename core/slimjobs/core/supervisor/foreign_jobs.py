@@ -55,6 +55,8 @@ class ForeignJobs:
         self.installation = installation
         self.running: Counter[str] = Counter()
         self.next_scan_ns: int | None = None
+        self.is_left_alone = False
+        """Whether no Job gets a TTL. A paused copy changes nothing of its original."""
         self._by_uid: dict[str, ports.ObservedJob] = {}
         self._counts: dict[tuple[bool, str], tuple[int, int]] = {}
         self._clusters: tuple[ForeignCluster, ...] | None = ()

@@ -311,7 +311,7 @@ class Supervisor:
     # One at a time, since there may be thousands and nobody waits for them.
     @property
     def _may_expire_foreign(self) -> bool:
-        return self._foreign_expiry is None and not self.cache.watch_error
+        return self._foreign_expiry is None and not self.cache.watch_error and not self.foreign.is_left_alone
 
     def next_due_ns(self) -> int | None:
         """When the next retry or expiry is due, on the monotonic clock."""

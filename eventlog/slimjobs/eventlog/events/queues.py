@@ -78,14 +78,16 @@ class PoolRetired(msgspec.Struct, frozen=True, array_like=True, tag=109, gc=Fals
     pool: str
 
 
-@event("PoolPaused", archive="pool until reason")
+@event("PoolPaused", archive="pool until reason is_copy")
 @added(3, name="pools")
+@added(12, "is_copy")
 class PoolPaused(msgspec.Struct, frozen=True, array_like=True, tag=107, gc=False):
     """No run of the pool's jobs is admitted. It may have been paused already, with another end or note."""
 
     pool: str
     until_ms: int | None = None
     note: str = ""
+    is_copy: bool = False  # `cluster recover --paused` has paused `all`; see `Pools.is_paused_copy`
 
 
 @event("PoolResumed", archive="pool")

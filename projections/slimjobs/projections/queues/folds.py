@@ -53,7 +53,11 @@ def _pool_paused(state: State, event: queues.PoolPaused | queues.PoolResumed) ->
     if isinstance(event, queues.PoolPaused):
         since = state.at if before is None else before.since
         state.pools.pauses[event.pool] = Restriction(0, since, event.until_ms, event.note)
+        state.pools.is_paused_copy |= event.is_copy
     elif before is not None:
+        if state.pools.is_paused_copy and event.pool == queues.POOL_OF_ALL:
+            state.pools.is_paused_copy = False
+            state.pools.copy_resumed_at = state.at
         note_resumed_queues(state, (each for each in state.queues.values() if event.pool in each.pools), before.since)
     state.pools.changed_at = state.at
     state.changed_queues.add(EVERY_QUEUE)
@@ -65,6 +69,7 @@ def _reset_clock(state: State, at: int) -> None:
     restrictions = state.restrictions
     restrictions.changed_at = min(restrictions.changed_at, at)
     state.pools.changed_at = min(state.pools.changed_at, at)
+    state.pools.copy_resumed_at = min(state.pools.copy_resumed_at, at)
     for table in (restrictions.pauses, restrictions.limits, state.pools.pauses):
         for name, each in table.items():
             table[name] = Restriction(each.slots, min(each.since, at), each.until, each.note)

@@ -13,7 +13,7 @@ from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues.holds import add_holds, count_holds
 from slimjobs.projections.queues.lanes import count_names
-from slimjobs.projections.state import EVERY_QUEUE, Queue, State
+from slimjobs.projections.state import EVERY_QUEUE, Queue, State, Version
 
 
 def take_slot(state: State, queue: Queue, run: RunId, key: str | None, *, pooled: bool = True) -> None:
@@ -75,6 +75,11 @@ def taken_slots(state: State, pool: str) -> int:
 
 def is_pool_full(state: State, pool: str) -> bool:
     return pool in state.pools.slots and taken_slots(state, pool) >= state.pools.slots[pool]
+
+
+def waits_for_pools(state: State, version: Version) -> bool:
+    """A group takes no slot of a pool, so it waits only in a paused copy, where nothing starts."""
+    return version.takes_pool_slot or state.pools.is_paused_copy
 
 
 def has_pool_slot(state: State, queue: Queue) -> bool:

@@ -58,7 +58,7 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
             reasons.append(cap)
     if queue.keys.is_full(key := queued.overrides.concurrency_key):
         reasons.append(_key_reason(state, queue, key, place_of(numbers.ordinal, queued.overrides), since))
-    if state.versions[numbers.definition].takes_pool_slot:
+    if slots.waits_for_pools(state, state.versions[numbers.definition]):
         reasons += _pool_reasons(state, queue, since)
     return tuple(reasons)
 

@@ -224,11 +224,11 @@ def test_node_and_test_message_reach_a_host_that_only_the_proxy_knows(certificat
 
         settings = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": file}
         running = node(tmp_path / "data", HTTPS_PROXY=proxy.url, SlimFaas__LogLevel="debug", **settings)
-        running.cgroup = SimpleNamespace(launcher=launcher)
+        running.cgroup = SimpleNamespace(launcher=launcher, oom_kills=0)
         with running:
             running.request("POST", "/job/export")
             until(lambda: len(server.requests) == 2, "the notification arrives")
-            until(lambda: refused in str(running.request("GET", "/attention").body), "the refusal is shown")
+            until(lambda: refused in str(running.get("/attention")), "the refusal is shown")
             running.stop()
         assert server.requests[1].verify()["type"] == "run.failed"
         login = b64encode(f"{USER}:{PASSWORD}".encode()).decode()

@@ -255,6 +255,7 @@ EVENTS: tuple[Event, ...] = (
     PoolChanged("db", 5),
     PoolChanged("db"),
     PoolPaused("db", AT, "maintenance"),
+    PoolPaused("all", is_copy=True),
     PoolResumed("db"),
     PoolRetired("db"),
     PoolChanged("db", 5, 60),

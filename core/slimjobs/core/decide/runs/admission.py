@@ -24,7 +24,7 @@ from slimjobs.eventlog.events.runs import RunAdmitted, RunId
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.queues.offers import Offer
 from slimjobs.projections.queues.order import ORDINAL_BITS
-from slimjobs.projections.queues.slots import has_pool_slot, pool_holders
+from slimjobs.projections.queues.slots import has_pool_slot, pool_holders, waits_for_pools
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import EVERY_QUEUE, Queue, State, Version, queued_numbers, unpack_queued
 
@@ -49,7 +49,7 @@ def would_start(state: State, version: Version, overrides: Overrides, observed: 
     if (overrides.not_before or 0) > wall_ms or not_ready(state, state.depends_on(version.number, overrides), observed):
         return False
     queue = state.queues[version.name]
-    fits_pools = has_pool_slot(state, queue) or not version.takes_pool_slot
+    fits_pools = has_pool_slot(state, queue) or not waits_for_pools(state, version)
     return queue.free > 0 and not queue.keys.is_full(overrides.concurrency_key) and fits_pools
 
 
@@ -104,7 +104,7 @@ def _offer(state: State, observed: Collection[str], name: str) -> Offer | None:
 
 
 def _fits_pools(state: State, offer: Offer) -> bool:
-    return not offer.pools or has_pool_slot(state, state.queues[offer.queue])
+    return not state.pools.is_paused_copy and (not offer.pools or has_pool_slot(state, state.queues[offer.queue]))
 
 
 def _first_place(state: State, queue: Queue, observed: Collection[str]) -> int | None:

@@ -9,6 +9,7 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.stepping import StepBudget, Steps
+from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
@@ -40,15 +41,19 @@ def job_entries(
     return entries
 
 
-def pool_entries(pools: Iterable[PoolStatus], viewer: Rights) -> Iterator[AttentionEntry]:
+def pool_entries(state: State, pools: Iterable[PoolStatus], viewer: Rights) -> Iterator[AttentionEntry]:
     """An entry for each of these pools that is paused."""
     for pool in pools:
         if pool.pause is not None:
+            text = f"The pool '{pool.name}' is {_restriction_text(pool.pause, viewer)}"
+            remedy = f"slimjobs pool resume {pool.name}"
+            if pool.name == POOL_OF_ALL and state.pools.is_paused_copy:
+                text += f". No run starts and no notification is sent. To resume both: {remedy}"
             yield AttentionEntry(
                 AttentionKind.POOL_PAUSED,
                 AttentionSeverity.FAULT,
-                f"The pool '{pool.name}' is {_restriction_text(pool.pause, viewer)}",
-                f"slimjobs pool resume {pool.name}",
+                text,
+                remedy,
                 subject=pool.name,
                 at=pool.pause.until,
             )

@@ -98,7 +98,7 @@ class StateEntries:
         pools = self._paused_pools()
         yield from failure_items(self.remedies, self._jobs, from_history, self._budget)
         of_queues = yield from self.of_queues()
-        yield from map(item_of, (*of_queues, *pool_entries(pools, viewer)))
+        yield from map(item_of, (*of_queues, *pool_entries(state, pools, viewer)))
         now_ms = max(self._now_ms, state.at)
         visible = (each for each in schedules if each.job in with_schedules)
         yield from schedule_items(state, visible, now_ms, self._budget)

@@ -16,6 +16,8 @@ A rate-limited webhook always gets one request at a time, and the next a second 
 For a webhook with `Job`, a request only renders the message, which may need the history. The notification is delivered
 by the record that enqueues the run. Such a webhook also gets one request at a time, which keeps its runs in order.
 It gets none while its job's share of the queue is full, and its deadlines count from the end of that wait.
+
+A paused copy sends nothing. Its notifications stay pending, and their deadlines count from its resumption.
 """
 
 from __future__ import annotations
@@ -223,12 +225,16 @@ class Notifier:
     def _expires_at_ms(self, queue: WebhookQueue, packed: bytes) -> int | None:
         """When a pending notification is given up (Unix ms).
 
-        None while its receiving job's share of the queue is full, or while this leader knows nothing of its webhook.
+        None while its webhook `_is_held`, or while this leader knows nothing of that webhook.
         """
         receiver = self._receivers.get(queue.name) or _Receiver()
-        if receiver.is_share_full or (self._problems.webhooks is None and receiver.pace.is_working is None):
+        if self._is_held(receiver) or (self._problems.webhooks is None and receiver.pace.is_working is None):
             return None
-        return max(unpack_notification(packed).pending_since, receiver.has_room_since_ms or 0) + self._deadline_ms
+        free_since_ms = max(receiver.has_room_since_ms or 0, self._journal.state.pools.copy_resumed_at)
+        return max(unpack_notification(packed).pending_since, free_since_ms) + self._deadline_ms
+
+    def _is_held(self, receiver: _Receiver) -> bool:
+        return receiver.is_share_full or self._journal.state.pools.is_paused_copy
 
     def _results(self, _: Now) -> Iterator[Event]:
         for queue in self._journal.state.notifications.queues.values():
@@ -280,7 +286,7 @@ class Notifier:
 
     def _send(self, queue: WebhookQueue, receiver: _Receiver, now: Now) -> None:
         pace = receiver.pace
-        if receiver.is_share_full or now.monotonic_ns < pace.paused_until_ns:
+        if self._is_held(receiver) or now.monotonic_ns < pace.paused_until_ns:
             return
         shared = sum(len(each.in_flight) - 1 for each in self._receivers.values() if each.in_flight)
         is_serial = self._is_rate_limited(queue.name) or queue.name in self._jobs

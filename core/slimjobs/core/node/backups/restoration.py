@@ -36,11 +36,17 @@ class DirectoryNotEmpty(Exception):
 
 
 def restore_directory(
-    backup: BlockReader, directory: Path, name: str, options: StorageOptions = DEFAULTS, *, holds_level: bool = False
+    backup: BlockReader,
+    directory: Path,
+    name: str,
+    options: StorageOptions = DEFAULTS,
+    *,
+    pauses: bool = False,
+    holds_level: bool = False,
 ) -> Recovered:
     """Restore a backup into an empty or missing directory, for the node `name` as the only member of a new cluster.
 
-    Unless it `holds_level`, it raises the event level at once, as the node would at its start.
+    `pauses` and `holds_level` are those of `recover_directory`.
 
     After an error the directory is empty or missing again. Raises `BrokenBackup`, `DirectoryNotEmpty`, `HistoryError`,
     `OSError`, SQLite's errors and those of `recover_directory`.
@@ -50,7 +56,7 @@ def restore_directory(
         raise NewerBackup(f"it has event level {level}, but this version supports only {EVENT_LEVEL}: use a later one")
     with _staged(directory) as files:
         _unpack(backup, files)
-        return recover_directory(files, options, name, is_backup=True, holds_level=holds_level)
+        return recover_directory(files, options, name, is_backup=True, pauses=pauses, holds_level=holds_level)
 
 
 @contextmanager

@@ -69,7 +69,14 @@ _RESTORE_EXIT_CODES: ExitCodes = {
     type=FileName(path_type=Path, dir_okay=False, allow_dash=True),
     help="Restore this file of 'slimjobs cluster backup' ('-' is stdin) into an empty directory.",
 )
-@click.option("--yes", is_flag=True, help="Confirm that the other nodes are lost for good. Not needed with --from.")
+@click.option(
+    "--paused",
+    is_flag=True,
+    help="For a copy: start no run and send no notification until 'slimjobs pool resume all'.",
+)
+@click.option(
+    "--yes", is_flag=True, help="Confirm that the other nodes are lost, or that this is a copy. Not needed with --from."
+)
 @json_option
 @click.option("--directory", metavar="SlimData__Directory", help="The data directory [./data].")
 @click.option(
@@ -80,7 +87,7 @@ _RESTORE_EXIT_CODES: ExitCodes = {
     help="This node's name among the peers [the host name].",
 )
 def recover_cluster(
-    backup: Path | None, yes: bool, as_json: bool, directory: str | None, node_name: str | None
+    backup: Path | None, paused: bool, yes: bool, as_json: bool, directory: str | None, node_name: str | None
 ) -> None:
     """Continue with one node after the majority is lost for good, or with a backup after all nodes are lost.
 
@@ -94,7 +101,13 @@ def recover_cluster(
     Root writes the files as the owner of the directory. A new directory gets the owner of the folder above it.
     """
     settings = load_settings({"directory": directory, "node_name": node_name})
-    result = _from_directory(settings, yes) if backup is None else _from_backup(settings, backup)
+    if paused and settings.hold_event_level:
+        raise CommandError(
+            ExitCode.USAGE,
+            "--paused cannot be used while SlimData__HoldEventLevel is set, since the previous release would send the "
+            "notifications. Unset it for this command. Nothing was changed.",
+        )
+    result = _from_directory(settings, yes, paused) if backup is None else _from_backup(settings, backup, paused)
     if as_json:
         click.echo(msgspec.json.encode(result).decode())
         return
@@ -109,18 +122,21 @@ def recover_cluster(
             f"These queues are paused, since their runs may have run already: {', '.join(result.paused)}. "
             "Check them, then use 'slimjobs queue resume NAME'."
         )
-    click.echo(
-        "Start it with the same SlimData__Peers as before; the other nodes can join with empty data directories."
-    )
+    if result.is_paused_copy:
+        click.echo("It starts no run and sends no notification until you use 'slimjobs pool resume all'.")
+    else:
+        click.echo(
+            "Start it with the same SlimData__Peers as before; the other nodes can join with empty data directories."
+        )
 
 
-def _from_directory(settings: Settings, is_confirmed: bool) -> Recovered:
+def _from_directory(settings: Settings, is_confirmed: bool, pauses: bool) -> Recovered:
     if not is_confirmed:
         raise CommandError(
             ExitCode.USAGE,
             f"{settings.directory} would become a cluster of its own; everything that only the other nodes have would "
             "be lost.",
-            "If those nodes are lost for good, confirm with --yes. Nothing was changed.",
+            "If this is a copy, or those nodes are lost for good, confirm with --yes. Nothing was changed.",
         )
     if not paths.exists(settings.directory):
         raise CommandError(
@@ -131,13 +147,18 @@ def _from_directory(settings: Settings, is_confirmed: bool) -> Recovered:
             files = prepare_directory(settings.directory)
             on_copy = partial(abandon_objects, settings.directory / RUNNER_FOLDER)
             return recover_directory(
-                files, _options(settings), settings.node_name, holds_level=settings.hold_event_level, on_copy=on_copy
+                files,
+                _options(settings),
+                settings.node_name,
+                pauses=pauses,
+                holds_level=settings.hold_event_level,
+                on_copy=on_copy,
             )
     except tuple(_EXIT_CODES) as error:
         raise CommandError(_exit_code(error, _EXIT_CODES), str(error)) from None
 
 
-def _from_backup(settings: Settings, backup: Path) -> Recovered:
+def _from_backup(settings: Settings, backup: Path, pauses: bool) -> Recovered:
     try:
         with (
             nullcontext(sys.stdin.buffer) if str(backup) == "-" else backup.open("rb") as file,
@@ -148,6 +169,7 @@ def _from_backup(settings: Settings, backup: Path) -> Recovered:
                 settings.directory,
                 settings.node_name,
                 _options(settings),
+                pauses=pauses,
                 holds_level=settings.hold_event_level,
             )
     except tuple(_RESTORE_EXIT_CODES) as error:

@@ -36,6 +36,7 @@ from slimjobs.http.context import SHORT_OF_MEMORY, ApiContext, RequestContext
 from slimjobs.http.problems import refusal_response
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes import examples, parameters
+from slimjobs.http.routes.common.job_patterns import JOBS, narrowed
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.runs.history import START_HEADERS
 from slimjobs.http.routes.runs.history_lists import start_headers
@@ -192,13 +193,13 @@ group: Final = RouteGroup("history", right=Right.SEE)
     "Search the jobs, each with its runs and times in a period",
     ResponseSpec(200, "A page of jobs, and totals.", {JSON_TYPE: (OverviewJson, _EXAMPLE)}, START_HEADERS),
     refusals=READ,
-    parameters=(TEXT, SORT, OFFSET, LIMIT, FROM, TO, parameters.STALE),
+    parameters=(JOBS, TEXT, SORT, OFFSET, LIMIT, FROM, TO, parameters.STALE),
     description="Only the runs that the caller may see are counted. The role `trigger` gets no schedules. The built-in "
     "`default` is listed only while it is in use.",
     shared=True,
 )
 async def show_overview(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
-    viewer = context.rights
+    viewer = (await narrowed(api, context, arguments)).rights
     axis = _axis(arguments, api.service.wall_ms)
     index = api.service.settled if arguments[parameters.STALE] else context.read_index or await api.service.read_index()
     if isinstance(index, Refusal):

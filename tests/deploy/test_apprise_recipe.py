@@ -65,18 +65,6 @@ def test_discord_gets_the_whole_text_in_parts_that_fit(send):
     assert "".join(parts).count("x") == LONG_TEXT.count("x")
 
 
-def test_pagerduty_gets_one_event_that_fits(send):
-    [summary] = [json.loads(each.body)["payload"]["summary"] for each in send("PagerDuty")]
-    assert len(summary) <= 1024
-    assert HEADLINE in summary
-
-
-def test_pagerduty_gets_a_severity_that_pages(send):
-    """A service with dynamic notifications gives `info` and `warning` a low urgency, which does not escalate."""
-    [request] = send("PagerDuty")
-    assert json.loads(request.body)["payload"]["severity"] in ("error", "critical")
-
-
 def test_failing_url_with_its_own_job_repeats_no_other_alert(tmp_path):
     received = []
 

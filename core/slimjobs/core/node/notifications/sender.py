@@ -98,11 +98,11 @@ class WebhookSender:
 
     def setup_of(self, name: str, webhook: Webhook | JobWebhook) -> SetupParts:
         """What a webhook of the last `reload` gets, and where that goes. The values include secrets."""
+        parts: SetupParts = {"faults": webhook.faults, "output_lines": webhook.output_lines}
         if isinstance(webhook, JobWebhook):
-            return {"usable": True, "job": webhook.job}
+            return parts | {"usable": True, "job": webhook.job}
         to = self._endpoints[name]
-        parts: SetupParts = {"faults": webhook.faults, "format": webhook.format, "output_lines": webhook.output_lines}
-        parts["usable"] = not isinstance(to, str)
+        parts.update(format=webhook.format, usable=not isinstance(to, str))
         if isinstance(to, Endpoint):
             parts.update(server=(to.is_tls, to.host, to.port), login=to.authorization, path=to.target, secret=to.keys)
         elif not isinstance(to, str):

@@ -7,6 +7,7 @@ from enum import StrEnum
 import msgspec
 
 from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.schedules import ScheduleId
 
 
 class AttentionSeverity(StrEnum):
@@ -53,6 +54,7 @@ class AttentionKind(StrEnum):
 @added(10, "orchestrator_message", optional=True)
 @added(11, "missing", "under_way", "dismiss_command", optional=True)
 @added(12, "holds_up", optional=True)
+@added(12, "late_count", "deadline", "late_schedules", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -97,6 +99,12 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Gives them up."""
     holds_up: tuple[str, ...] = ()
     """The jobs that wait for this work, as far as the caller may read them."""
+    late_count: int = 0
+    """How many pieces of work have missed the job's `DoneBy`. 0 if lateness is only guessed."""
+    deadline: int | None = None
+    """The latest deadline that they have missed (Unix ms)."""
+    late_schedules: tuple[ScheduleId, ...] = ()
+    """A few of their schedules that have an alias."""
 
     @property
     def is_fault(self) -> bool:

@@ -432,6 +432,8 @@ class AttentionItem(JsonView):
     missing = _number("Missing")
     dismiss_command = _optional_text("DismissCommand")
     holds_up = _texts("HoldsUp")
+    late = _number("Late")
+    deadline = _time("DeadlineTimestamp")
 
     @property
     def is_fault(self) -> bool:

@@ -435,6 +435,13 @@ RESULTS = {
         )
     ),
     "Dismissed/held": Dismissed((AttentionEntry("RunFailed", AttentionSeverity.FAULT, "", "", holds_up=("fib",)),)),
+    "Dismissed/late": Dismissed(
+        (
+            AttentionEntry(
+                "WorkLate", AttentionSeverity.FAULT, "", "", late_count=2, deadline=AT, late_schedules=(SCHEDULE,)
+            ),
+        )
+    ),
     "Dismissed/intended": Dismissed(ATTENTION[:1]),
     "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),

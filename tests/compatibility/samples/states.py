@@ -57,6 +57,7 @@ from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
+    DueTime,
     FollowUpDropped,
     FollowUpEnqueued,
     GroupEnqueued,
@@ -368,6 +369,8 @@ FAULTS = [
 
 NOTIFIES_OF_SKIPS = Definition(notify=(Subscription("ops", (NotifyOutcome.SCHEDULE_SKIPPED,)),))
 
+DUE = DueTime(1000, "Europe/Paris", 3000, requested_at=2000)
+
 SMALL_LOGS = {
     "faults": FAULTS,
     "undone-work": [
@@ -498,7 +501,7 @@ SMALL_LOGS = {
         [RunEnqueued(run(number), "fib", 3, Overrides(concurrency_key="acme")) for number in (1, 2)],
         [RunAdmitted(run(1)), RunBound(run(1), "uid"), RunDeleted(run(1)), PoolPaused("all", AT, "why")],
     ],
-    "paused copy": [
+    "paused-copy": [
         *FOUNDING,
         [LevelRaised(12), PoolPaused("all", is_copy=True), PoolResumed("all"), PoolPaused("all", is_copy=True)],
     ],
@@ -572,6 +575,20 @@ SMALL_LOGS = {
         [LevelRaised(12)],
         [RunEnqueued(run(1), "fib", 2), RunEnqueued(run(2), "fib", 2), RunAdmitted(run(1)), RunAdmitted(run(2))],
         [RunBound(run(2), "uid-2"), RunSucceeded(run(2))],
+    ],
+    "due-times": [
+        *FOUNDING,
+        [LevelRaised(12), DefinitionDeclared(3, "all", Source.CONFIGURATION, Definition(group_of=("fib",)))],
+        [RunEnqueued(run(1), "fib", 2, OVERRIDES, due_time=DUE), RunAdmitted(run(1)), RunFailed(run(1), "Error")],
+        [RunEnqueued(run(2), "all", 3, due_time=DUE), GroupEnqueued(run(2), 1)],
+        [RunEnqueued(run(3), "fib", 2, group=run(2), due_time=DUE), RunAdmitted(run(2)), RunAdmitted(run(3))],
+        [RunFailed(run(3), "Error"), RunEnqueued(run(4), "fib", 2, due_time=DUE)],
+        [ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],
+        [
+            RunEnqueued(run(5), "fib", 2, scheduled_at=1000, due_time=DUE),
+            ScheduleMadeUp(schedule(1), 1000, run(5), "fib"),
+        ],
+        [RunAdmitted(run(5)), RunFailed(run(5), "Error")],
     ],
     "failed-names": [
         *FOUNDING,

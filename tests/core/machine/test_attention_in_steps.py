@@ -53,6 +53,18 @@ def late(size):
     return scene
 
 
+def past_deadline(size):
+    """A scheduled run and a triggered one have failed, one runs, and the others are queued."""
+    scene = Scene(plans(size), {"dump": replace(JOB, done_by="06:00")})
+    scene.fail(scene.trigger("failed"))
+    scene.wait(HOUR)
+    scene.fail()
+    for number in range(size):
+        scene.trigger("triggered", str(number))
+    scene.wait(6 * HOUR)
+    return scene
+
+
 def succeed_all(scene):
     while scene.active():
         scene.succeed()
@@ -87,7 +99,7 @@ def make_private(scene):
     scene.declare(scene.schedules)
 
 
-INCIDENTS = [late, failed, skipped, overdue]
+INCIDENTS = [late, failed, skipped, overdue, past_deadline]
 CHANGES = [fail_all, succeed_all, pause, dismiss, remove_first_schedule, edit_schedules, remove_job]
 
 

@@ -31,6 +31,7 @@ from slimjobs.projections.state import (
     unpack_tombstone,
 )
 from slimjobs.projections.work import (
+    due_times,
     failed_names,
     given_up_folds,
     identity,
@@ -130,7 +131,9 @@ def note_failed_time(state: State, run: Run) -> None:
 def _note_dropped(state: State, event: runs.FollowUpDropped, parent: RunEnqueued, inherited: bytes) -> None:
     run = follow_up_id(state.cluster, event.run, event.target)
     number = state.current.get(event.target, parent.definition)
-    enqueued = RunEnqueued(run, event.target, number, scheduled_at=parent.scheduled_at, external=parent.external)
+    enqueued = RunEnqueued(
+        run, event.target, number, scheduled_at=parent.scheduled_at, external=parent.external, due_time=parent.due_time
+    )
     work = identity.work_of(state, enqueued, inherited)._replace(parent=event.run)
     if state.versions[number].definition.parameters:  # only the leader has seen the values that it would have got
         work = work._replace(input=NO_INPUT)
@@ -162,6 +165,7 @@ def _join(state: State, name: str, work: RunWork, new: Failed) -> None:
         _note_similar(state, row, work)
     row = state.failed_runs.setdefault(name, row)
     row.add(next_runs.with_next_run(state, name, work, new))
+    due_times.note_entry(state, name, new.work, work.event.due_time, is_new=not same)
     if name == DEFAULT_DEFINITION:
         failed_names.add(state, work.event.job, identity.name_digest(work.event.job))
     if sum(each.length for each in state.failed_runs.values()) > MAX_FAILED_RUNS:
@@ -431,6 +435,7 @@ def _drop_if_empty(state: State, name: str) -> None:
     row = state.failed_runs.get(name)
     if row is not None and not (row.packed or row.counted):
         del state.failed_runs[name]
+        state.failed_due_times.pop(name, None)
         if name == DEFAULT_DEFINITION:
             state.failed_names.clear()
 

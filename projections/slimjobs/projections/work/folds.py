@@ -32,6 +32,7 @@ from slimjobs.projections.topic import SnapshotTable, Topic, in_batches, mapping
 from slimjobs.projections.work import (
     abandoned_runs,
     dismissal_folds,
+    due_times,
     failed_run_folds,
     identity,
     intended,
@@ -163,6 +164,7 @@ TOPIC: Final = Topic(
         intended.TABLE,
         abandoned_runs.TABLE,
         outage_folds.TABLE,
+        *due_times.TABLES,
         mapping_table(58, tuple[str, RemovedTimes], lambda state: state.removed_times),
         SnapshotTable(
             59, RunId, lambda state: state.dismissed_runs, lambda state, run: state.dismissed_runs.setdefault(run)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Final
 
 from slimjobs.eventlog.events.faults import FaultsChanged, failure_key
 from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.projections.definitions.chains import Link
 from slimjobs.projections.notifications.health import HOLD_BACK_LEVEL
 from slimjobs.projections.state import State
 from slimjobs.projections.work.failed_runs import LIST_LEVEL, ONCE_LEVEL
@@ -30,6 +31,7 @@ def note(state: State, job: str, count: int, named: Iterable[NamedWork], *, is_m
         if not state.faults.awaits_end(job, key):
             _note_for_counted_faults(state, key)
     rows = [state.given_up.setdefault(key, GivenUpWork(job)) for key in keys if state.faults.awaits_end(job, key)]
+    rows += _rows_of_deadlines(state, job)
     room = max((MAX_NAMED - len(row.named) for row in rows), default=0)
     first = tuple(islice(named, room))
     for row in rows:
@@ -54,6 +56,18 @@ def drop_recovery(state: State, job: str) -> None:
         state.health.give_up(version.name, job.__eq__)
         for item in version.definition.group_of:
             state.health.give_up(item, item.__eq__)
+
+
+def _rows_of_deadlines(state: State, job: str) -> Iterator[GivenUpWork]:
+    """The missed deadlines of other names that this work may be for: those of later jobs, and that of `Default`."""
+    chains = state.chains()
+    version = state.definition_for(job)
+    if version is None or version.name not in chains.leading_to_deadline:
+        return
+    for name in (version.name, *chains.after(version.name, Link.UNLESS_FAILED)):
+        fault = state.faults.by_key.get(f"WorkLate/{name}")
+        if name != job and fault is not None and fault.deadline is not None and fault.awaits_end:
+            yield state.given_up.setdefault(fault.key, GivenUpWork(name))
 
 
 def _note_for_counted_faults(state: State, key: str) -> None:

@@ -24,10 +24,13 @@ from slimjobs.core.configuration.cron.zones import is_time_zone
 from slimjobs.core.configuration.fields.done_by import duration_ms, time_of_day
 from slimjobs.eventlog.events.causes import SCHEDULE_PREFIX
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import DueTime, FollowUpEnqueued, RunEnqueued, RunId
+from slimjobs.eventlog.events.runs import DueTime, FollowUpEnqueued, RunEnqueued, RunId, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleFired, ScheduleMadeUp
 from slimjobs.eventlog.utc import utc_datetime
+from slimjobs.projections.runs.follow_ups import names_parent
 from slimjobs.projections.state import State
+from slimjobs.projections.work import due_times
+from slimjobs.projections.work.identity import repeated_entry
 
 
 def deadline_of(done_by: str, due: DueTime) -> int | None:
@@ -76,6 +79,7 @@ class _Origins:
         self._jobs = state.chains().leading_to_deadline
         self._of_schedules = {each.run: each for each in events if isinstance(each, ScheduleFired | ScheduleMadeUp)}
         self._parents = {each.follow_up: each.run for each in events if type(each) is FollowUpEnqueued}
+        self._succeeded = {each.run for each in events if type(each) is RunSucceeded}
         self._of_groups: dict[RunId, DueTime | None] = {}
 
     def due_time_of(self, run: RunEnqueued) -> DueTime | None:
@@ -98,14 +102,23 @@ class _Origins:
             of_group = self._of_groups.get(run.group)
             return of_group and replace(of_group, at=max(of_group.at, not_before))
         if run.run in self._parents:
-            return self._state.active[self._parents[run.run]].due_time
+            parent = self._state.active[self._parents[run.run]]
+            return due_times.after_success(self._state, parent) if parent.run in self._succeeded else parent.due_time
         if run.run in self._of_schedules:
             return self._of_schedule(self._of_schedules[run.run])
         if run.due_time is not None:  # that of the run which it repeats
             return replace(run.due_time, requested_at=self._at)
-        if run.retry_of is not None or run.scheduled_at is not None:
-            return None
+        if run.retry_of is not None or run.scheduled_at is not None or names_parent(run.overrides):
+            return self._of_listed_work(run)
         return DueTime(max(self._at, not_before), self._default_zone)
+
+    def _of_listed_work(self, run: RunEnqueued) -> DueTime | None:
+        """A dropped follow-up has no run whose due time its repair could take."""
+        entry = repeated_entry(self._state, run)
+        known = (
+            () if entry is None else due_times.of_entry(self._state, self._state.versions[run.definition].name, entry)
+        )
+        return replace(known[-1], requested_at=self._at) if known else None
 
     def _of_schedule(self, event: ScheduleFired | ScheduleMadeUp) -> DueTime:
         zone = self._state.schedules.by_id[event.schedule].plan_of(event.instant).time_zone

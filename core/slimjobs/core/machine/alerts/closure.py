@@ -26,6 +26,7 @@ from slimjobs.projections.work.dismissal_folds import last_dismissal
 from slimjobs.projections.work.given_up import GivenUp, GivenUpWork, NamedWork
 from slimjobs.projections.work.identity import is_unfinished
 from slimjobs.projections.work.missing import NOTHING
+lazy from slimjobs.core.machine.attention.due_work import has_missing_work, has_unfinished_runs, key_of
 
 _KINDS_THAT_NEED_A_SUCCESS: Final = *given_up_folds.KINDS_OF_UNFINISHED_WORK, AttentionKind.JOB_OVERDUE
 
@@ -66,6 +67,10 @@ def _awaits_run(comparison: Comparison, row: ReportedFault) -> bool:
     dismissed_at = last_dismissal(state, row.job) or -1
     if version is None or dismissed_at >= seen_at:
         return False
+    if row.deadline is not None:
+        is_given_up = given_up_folds.of_fault(state, row.job, row.key).count > 0
+        is_decided = is_given_up or _has_new_missing_work(comparison, row) or _has_succeeded(state, row)
+        return not is_decided and has_unfinished_runs(state, row.job)
     if row.kind == AttentionKind.WORK_LATE and intended.is_marked(state, row.job, row.kind, 0):
         return False
     queue = state.queues[version.name]
@@ -100,6 +105,8 @@ def closure(comparison: Comparison, fault: AnyFault) -> Closure | None:
         return _of_missing_work(comparison, fault)
     if not job or fault.kind not in _KINDS_THAT_NEED_A_SUCCESS:
         return _of_older_fault(fault)
+    if fault.deadline is not None:
+        return _of_missed_deadline(comparison, fault, fault.deadline)
     if fault.kind != AttentionKind.JOB_OVERDUE:
         given_up = given_up_folds.of_fault(state, job, fault.key)
         if given_up.count:
@@ -108,7 +115,29 @@ def closure(comparison: Comparison, fault: AnyFault) -> Closure | None:
             return Closure("the job has missing work", f"slimjobs missing {job}")
     if fault.kind == AttentionKind.WORK_LATE and intended.is_marked(state, job, fault.kind, 0):
         return Closure("it is marked as a permanent worker", history_command(job))
-    return None if _has_succeeded(state, fault) else Closure("no run has succeeded since", history_command(job))
+    return _unless_succeeded(state, fault)
+
+
+def _unless_succeeded(state: State, fault: AnyFault) -> Closure | None:
+    return None if _has_succeeded(state, fault) else Closure("no run has succeeded since", history_command(fault.job))
+
+
+def _of_missed_deadline(comparison: Comparison, fault: AnyFault, deadline: int) -> Closure | None:
+    """A pause, a dismissal or an edit can take the deadline from work that is not done."""
+    state = comparison.state
+    job = fault.job
+    given_up = given_up_folds.of_fault(state, job, fault.key)
+    if given_up.count and state.chains().parents(job):  # the reader may not see the job that has given it up
+        return Closure("work of this job, or of a job before it, was given up", history_command(job))
+    if given_up.count:
+        return _of_given_up(comparison, given_up)
+    if (last_dismissal(state, job) or 0) >= _seen_at(state, fault.key):
+        return Closure("it was dismissed", history_command(job))
+    if has_missing_work(state, job, due_before=deadline):
+        return Closure("work is still missing, but has no deadline now", f"slimjobs missing {job}")
+    if key_of(state, job) is None and has_unfinished_runs(state, job):
+        return Closure("the job no longer has DoneBy", f"slimjobs list {job}")
+    return _unless_succeeded(state, fault)
 
 
 def _of_missing_work(comparison: Comparison, fault: AnyFault) -> Closure | None:

@@ -64,7 +64,7 @@ class FaultDescriber:
         entry = self._basic_entry(fault)
         if isinstance(fault, ReportedFault):
             remedy = f"slimjobs list {fault.job}" if fault.job else ""
-            if fault.kind == AttentionKind.WORK_LATE:
+            if fault.kind == AttentionKind.WORK_LATE and fault.deadline is None:
                 remedy += f"; if its run is meant to go on: slimjobs dismiss --notices {fault.job}"
             return replace(entry, remedy=remedy)
         missing = fault.missing
@@ -95,7 +95,8 @@ class FaultDescriber:
             time_zone=self._time_zone(fault.job, schedule),
             began_at=None if isinstance(fault, Sighting) and fault.is_notice else self._comparison.began_at(fault.key),
         )
-        entry = self._with_schedules(entry, (schedule, *further))
+        late = () if isinstance(described, ReportedFault) else described.late_schedules
+        entry = self._with_schedules(entry, (schedule, *further, *late))
         failures = state.faults.failures.get(fault.job) if is_missing_work(fault) else None
         if failures is not None and failures.unreported:
             command = _failures_command(fault.job, failures.unreported_since)
@@ -109,6 +110,8 @@ class FaultDescriber:
             failing_schedules=described.failing_schedules,
             make_up_command=described.make_up_command,
             dismiss_command=described.dismiss_command,
+            late_count=described.late_count,
+            deadline=described.deadline,
         )
         runs = [subject, *(each.run for each in (missing.latest if missing else ()))]
         return self._with_last_failure(entry, runs) if is_missing_work(fault) else entry

@@ -89,7 +89,7 @@ def sighting_of(entry: AttentionEntry, due_at: int | None = AT_ONCE) -> Sighting
 
 def sighting_of_item(item: AttentionItem) -> Sighting:
     """Like `sighting_of`, for a job's fault whose text has not been written yet."""
-    return Sighting(fault_key(item.kind, item.job), item.kind, item.job, item.at, item.describe)
+    return Sighting(fault_key(item.kind, item.job), item.kind, item.job, item.at, item.describe, deadline=item.deadline)
 
 
 def unreported_failure(state: State, job: str) -> Sighting | None:

@@ -31,5 +31,6 @@ which is listed only on request. `held_up` derives from these faults which follo
 
 Requests and alerts read all this in steps, between which the state may change (`machine.stepping`).
 
-Late work takes the most code. Read `grace` for the formula, and `lateness` for the search that applies it.
+Late work takes the most code. With `DoneBy`, `due_work` finds it and `deadlines` words it. Otherwise it is guessed:
+read `grace` for the formula, and `lateness` for the search that applies it. `blockers` says what a run waits for.
 """

@@ -26,7 +26,9 @@ class AttentionItem(NamedTuple):
     """Whether marking the job as a permanent worker would end the alerts about this late work."""
     missing: Summary | None = None
     """For missing work. Without a `total` all of it is paused, and the item is not listed."""
+    deadline: int | None = None
+    """See `AttentionEntry`."""
 
 
 def item_of(entry: AttentionEntry) -> AttentionItem:
-    return AttentionItem(entry.kind, entry.is_fault, entry.job, entry.at or 0, lambda: entry)
+    return AttentionItem(entry.kind, entry.is_fault, entry.job, entry.at or 0, lambda: entry, deadline=entry.deadline)

@@ -31,6 +31,7 @@ from slimjobs.eventlog.plural import plural
 from slimjobs.projections.state import State
 from slimjobs.projections.work.queries import owing_schedules
 from slimjobs.projections.work.unmet import Cause
+lazy from slimjobs.core.machine.attention.deadlines import with_aliases
 
 MAX_LISTED: Final = 100
 """Thousands of schedules may be paused. Beyond this many of a kind and severity, they are only counted."""
@@ -107,6 +108,8 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
 
 def _with_alias(state: State, entry: AttentionEntry, viewer: Rights) -> AttentionEntry:
     """Adds the alias of the schedule that is the entry's subject, or for which that subject is an unfinished run."""
+    if entry.late_schedules:
+        entry = with_aliases(state, entry)
     run = parse_run_id(entry.subject) if entry.job and not entry.alias else None
     schedule = None if run is None else state.schedules.by_id.get(state.owed.schedule_of(run) or ScheduleId(run))
     if schedule is None or not access.may_use_job(state, viewer, Right.READ, schedule.job):

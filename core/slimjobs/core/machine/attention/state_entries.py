@@ -40,6 +40,8 @@ class StateEntries:
         self._kept_since = kept_since
         self.remedies = Remedies(state, viewer, kept_since)
         self._jobs = dict.fromkeys(self._allowed(Right.SEE, existing_definitions(state)))
+        self.next_deadlines: dict[str, int] = {}
+        """Each job's earliest deadline that has not passed (Unix ms). `late_work` fills it."""
         self._of_queues: list[AttentionEntry] | None = None
         self._held_up = HeldUpWork(state, viewer, budget)
 
@@ -109,7 +111,7 @@ class StateEntries:
         """Only the `items` of the kind `WorkLate`."""
         of_queues = yield from self.of_queues()
         work = LateEntries(self._state, holdups, self._viewer, self._now_ms, self._kept_since)
-        yield from work.items((*of_service, *of_queues), self._budget)
+        yield from work.items((*of_service, *of_queues), self._budget, self.next_deadlines)
 
     def _allowed(self, right: Right, jobs: Iterable[str]) -> Iterator[str]:
         return access.usable_jobs(self._state, self._viewer, right, jobs)

@@ -1,0 +1,142 @@
+"""Keeps what `DoneBy` needs to know of missing work, once its runs have left the state.
+
+Take an invoice with `DoneBy: 15m`:
+
+    09:00  it is triggered           the run has the due time 09:00
+    09:05  it fails, and expires     its entry has only the time of the failure, so the due time is kept here
+    09:15  the entry is late
+
+A scheduled time is its own due time. It needs only a note if it is missing because a backfill has failed. Runs without
+a `DueTime` leave nothing here.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from itertools import starmap
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.eventlog.events.runs import DueTime
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import Run, State
+from slimjobs.projections.topic import SnapshotTable, mapping_table
+from slimjobs.projections.work import identity
+from slimjobs.projections.work.failed_runs import Failed
+from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.queries import owing_schedules
+from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY
+
+_INSTANT_AND_REQUEST: Final = struct.Struct(">QQ")
+
+_Row = tuple[str, bytes, tuple[DueTime, ...]]
+
+
+# Failed triggered runs and follow-ups -------------------------------------------------------------------------------
+
+
+def note_entry(state: State, name: str, work: bytes, due: DueTime | None, *, is_new: bool) -> None:
+    """An entry was added, or its work has failed again. It keeps its first due time and its latest."""
+    if due is None and name not in state.failed_due_times:
+        return
+    by_work = state.failed_due_times.get(name, {})
+    known = by_work.pop(work, ())
+    kept = () if is_new else known
+    if due is not None and (not kept or due.at > kept[-1].at):
+        kept = *kept[:1], replace(due, deadline=None)
+    if kept:
+        by_work[work] = kept
+    row = state.failed_runs[name]
+    if len(by_work) > 2 * row.length:  # the removal of an entry leaves its due times behind
+        by_work = {each.work: by_work[each.work] for each in row.entries() if each.work in by_work}
+    state.failed_due_times[name] = by_work
+
+
+def of_entry(state: State, name: str, entry: Failed) -> tuple[DueTime, ...]:
+    """The oldest first. Empty if its work has no deadline."""
+    return state.failed_due_times.get(name, {}).get(entry.work, ())
+
+
+def note_failed_item(state: State, item: Run) -> None:
+    """A failed group is listed for its items, but its entry does not tell which of its jobs has failed."""
+    if item.due_time is not None:
+        state.failed_items_due[item.job] = max(item.due_time.at, state.failed_items_due.get(item.job, 0))
+
+
+def _save(state: State) -> Iterator[_Row]:
+    for name, by_work in sorted(state.failed_due_times.items()):
+        yield from ((name, work, by_work[work]) for work in sorted(by_work))
+
+
+def _restore(state: State, row: _Row) -> None:
+    name, work, due_times = row
+    state.failed_due_times.setdefault(name, {})[work] = due_times
+
+
+TABLES: Final = (
+    SnapshotTable(82, _Row, _save, _restore),
+    mapping_table(83, tuple[str, int], lambda state: state.failed_items_due),
+)
+
+
+# Scheduled times ----------------------------------------------------------------------------------------------------
+
+
+def note_new_time(state: State, schedule: ScheduleId, instant: int, due: DueTime | None) -> None:
+    """A run with this due time has left a time unmet that was not unmet before."""
+    owed = state.owed.by_id.get(schedule)
+    if owed is not None and due is not None and due.requested_at is not None:
+        requests = {**requests_of(owed), instant: due.requested_at}
+        unmet = {each.instant for each in owed.unmet()}
+        kept = (each for each in requests.items() if each[0] in unmet)
+        owed.packed_requests = b"".join(starmap(_INSTANT_AND_REQUEST.pack, kept))
+
+
+def requests_of(owed: Owed) -> dict[int, int]:
+    """The times that are unmet only because a person has asked for a run of them, each with when that was."""
+    return dict(_INSTANT_AND_REQUEST.iter_unpack(owed.packed_requests))
+
+
+def of_time(schedule: Schedule, instant: int, requested_at: int | None) -> DueTime:
+    return DueTime(instant, schedule.plan_of(instant).time_zone, requested_at=requested_at)
+
+
+# Follow-ups ---------------------------------------------------------------------------------------------------------
+
+
+def after_success(state: State, run: Run) -> DueTime | None:
+    """The due time for the follow-ups of a run that is about to succeed. A repair passes on that of the missing work.
+
+    Otherwise a late follow-up would lose its deadline as soon as its parent was repaired.
+    """
+    return _of_repaired_time(state, run) or _of_repaired_entry(state, run) or run.due_time
+
+
+def _of_repaired_time(state: State, run: Run) -> DueTime | None:
+    if run.scheduled_at is None:
+        by_hand = (schedule for schedule, owed in owing_schedules(state, run.job) if owed.by_hand == run.run)
+        schedule_id = next((each.schedule for each in by_hand), None)
+    else:
+        schedule_id = state.owed.schedule_of(run.run)
+    if schedule_id is None:
+        return None
+    owed = state.owed.by_id[schedule_id]
+    unmet = owed.latest(LISTED_WITHOUT_KEY) if run.scheduled_at is None else owed.unmet_at(run.scheduled_at)
+    if unmet is None:
+        return None
+    return of_time(state.schedules.by_id[schedule_id], unmet.last_time, requests_of(owed).get(unmet.instant))
+
+
+def _of_repaired_entry(state: State, run: Run) -> DueTime | None:
+    name = state.versions[run.definition].name
+    row = state.failed_runs.get(name)
+    if row is None:
+        return None
+    for entry in map(row.at, identity.done_by(state, row, identity.work_of_run(state, run), run.admission)):
+        due_times = of_entry(state, name, entry)
+        if due_times and run.scheduled_at in (None, entry.instant):  # a later scheduled time has its own deadline
+            return due_times[-1]
+    return None

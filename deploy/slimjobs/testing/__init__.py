@@ -8,8 +8,8 @@
 The service runs in a child process, so this works with any test runner and any event loop.
 """
 
-from slimjobs.deploy.simulation.messages import Attempt, SentNotification, SimulationError
+from slimjobs.deploy.simulation.messages import Attempt, MissedDeadline, SentNotification, SimulationError
 from slimjobs.testing.behaviours import AttemptOutcome
 from slimjobs.testing.simulation import Simulation
 
-__all__ = ["Attempt", "AttemptOutcome", "SentNotification", "Simulation", "SimulationError"]
+__all__ = ["Attempt", "AttemptOutcome", "MissedDeadline", "SentNotification", "Simulation", "SimulationError"]

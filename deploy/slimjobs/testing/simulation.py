@@ -130,6 +130,12 @@ class Simulation:
         """All that the webhooks would have received, oldest first."""
         return msgspec.convert(self._child.call(messages.ListNotifications()), list[messages.SentNotification])
 
+    @property
+    def missed_deadlines(self) -> list[messages.MissedDeadline]:
+        """The deadlines (`DoneBy`) that work has missed until `now`, oldest first. It may have succeeded since."""
+        misses = self._child.call(messages.ListMissedDeadlines())
+        return [messages.MissedDeadline(job, EPOCH + timedelta(milliseconds=at), late) for at, job, late in misses]
+
     def job(
         self,
         name: str,

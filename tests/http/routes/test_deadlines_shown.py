@@ -1,8 +1,13 @@
 """Every view of a run has its deadline, and tells a late success from one in time."""
 
+from datetime import timedelta
+from urllib.parse import urlsplit
+
 import pytest
 
+from slimjobs.testing import Simulation
 from tests.http.support.overviews import DAY, HOUR, MINUTE, START, call, lane, ms, row, simulation, trigger
+from tests.support.http_requests import request
 from tests.support.nodes import slimjobs
 
 pytestmark = pytest.mark.slow
@@ -95,3 +100,24 @@ def test_one_late_success_among_many_is_not_lost_in_their_band(definition):
         assert late["Late"] == 1
         assert late["From"] <= ms(6 * HOUR + 13 * MINUTE) <= late["To"] <= late["From"] + 24 * MINUTE * 1000
         assert sum(each["Count"] for each in marks if each["Kind"] == "Succeeded") == len(sim.attempts)
+
+
+def test_lane_has_the_deadlines_of_work_that_is_queued_or_waits_for_another_job():
+    jobs = {"load": {"OnSuccess": ["report"]}, "report": {"DoneBy": "06:00"}, "invoice": {"DoneBy": "1h"}}
+    with simulation(jobs, {"load": "0 2 * * *"}) as sim:
+        sim.job("load", takes=DAY)
+        sim.client.pause_queue("invoice")
+        sim.advance(3 * HOUR)
+        trigger(sim, "invoice")
+        assert lane(sim, "report") == [("Deadline", 6 * HOUR, 6 * HOUR, 1)]
+        assert lane(sim, "invoice") == [("Deadline", 4 * HOUR, 4 * HOUR, 1)]
+
+
+@pytest.mark.parametrize(("role", "is_shown"), [("read", True), ("trigger", False), ("read shop-*", False)])
+def test_lane_has_no_deadline_of_work_that_the_caller_may_not_see(role, is_shown):
+    configuration = {"Configurations": {"Default": {"Command": ["work"], "DoneBy": "1h"}}}
+    with Simulation(configuration, start=START, tokens={"team": role}) as sim:
+        sim.client.trigger("payroll", not_before=timedelta(hours=1))
+        headers = {"Authorization": f"Bearer {sim.tokens['team']}"}
+        jobs = request(urlsplit(sim.url).port, "GET", "/jobs/overview", headers=headers).json()["Jobs"]
+        assert [mark["To"] for job in jobs for mark in job["Lane"]] == [ms(2 * HOUR)] * is_shown

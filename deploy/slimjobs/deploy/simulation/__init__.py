@@ -8,6 +8,7 @@ the same result. Nothing here can start a process, read a secret or send a reque
 - `inputs` reads the configuration and the settings
 - `server` is the child process of `slimjobs.testing`, which sends it `messages`
 - `held_requests` are the waits of callers while a test moves the time itself
+- `deadlines` notes the work that is not done by its `DoneBy`
 - `forecast` measures a period for `slimjobs simulate`, collects its `findings`, and explains its `waits`
 - `backlogs` finds the queues that grow, from the simulated runs and the `load` on each job, key and pool
 """

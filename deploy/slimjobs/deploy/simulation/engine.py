@@ -12,6 +12,7 @@ from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.node.notifications.links import NotificationLinks
+from slimjobs.deploy.simulation.deadlines import Miss
 from slimjobs.deploy.simulation.disk import VirtualDirectory
 from slimjobs.deploy.simulation.messages import Behaviour, SimulationError
 from slimjobs.deploy.simulation.node import Surroundings, VirtualNode
@@ -91,12 +92,16 @@ class SimulationEngine:
     async def outage(self, duration_ms: int) -> None:
         """Kill the node, and start another on its directory after this time."""
         check_time(self._timeline.now_ms + duration_ms)
+        self.world.deadlines.before_time_moves(self.node.state, self._timeline.now_ms + duration_ms)
         self.node.kill()
         self.world.runner.on_node_killed()
         self._timeline.run_for(duration_ms * MILLISECOND)
         self.world.runner.on_node_started()
         self.node = VirtualNode(self.world)
         await self.node.configure(self._configuration)
+
+    def missed_deadlines(self) -> list[Miss]:
+        return self.world.deadlines.misses(self.node.state, self._timeline.now_ms)
 
     def close(self) -> None:
         self.node.kill()

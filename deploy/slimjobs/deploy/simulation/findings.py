@@ -16,13 +16,15 @@ from slimjobs.eventlog.events.runs import FollowUpDropped, RunFailed
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.history.views import HistoryStatus
 
-_MISSED_DEADLINES: Final = ("DeadlineExceeded", START_DEADLINE_EXCEEDED)
+_TIMEOUTS: Final = ("DeadlineExceeded", START_DEADLINE_EXCEEDED)
 _REJECTED: Final = "CreateRejected"
 
 
 class FindingKind(enum.StrEnum):
     SKIPPED_INSTANT = "SkippedInstant"
-    MISSED_DEADLINE = "MissedDeadline"
+    TIMED_OUT = "MissedDeadline"  # released before there was `DoneBy`
+    WORK_LATE = "WorkLate"
+    UNKNOWN_DURATION = "UnknownDuration"
     OVERDUE = "Overdue"
     DROPPED_FOLLOW_UP = "DroppedFollowUp"
     GROWING_QUEUE = "GrowingQueue"
@@ -92,8 +94,8 @@ class Findings:
         """Add the findings in a job's runs, which must be oldest first."""
         by_schedule = defaultdict[str, list[RunTimes]](list)
         for run in runs:
-            if run.reason in _MISSED_DEADLINES and run.finished_at is not None:
-                self.add(Finding(FindingKind.MISSED_DEADLINE, job, 1, run.finished_at, run.reason), run.reason)
+            if run.reason in _TIMEOUTS and run.finished_at is not None:
+                self.add(Finding(FindingKind.TIMED_OUT, job, 1, run.finished_at, run.reason), run.reason)
             if run.reason in (START_DEADLINE_EXCEEDED, _REJECTED):
                 self.discarding.add(job)
             if run.schedule:

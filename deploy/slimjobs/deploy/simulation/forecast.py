@@ -28,6 +28,7 @@ from slimjobs.core.node.history.api import HistoryQueries, HistoryService
 from slimjobs.core.node.history.rendering import HistoryRunJson
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.deploy.simulation.backlogs import Backlogs
+from slimjobs.deploy.simulation.deadline_findings import judge_deadlines
 from slimjobs.deploy.simulation.engine import SimulationEngine, check_time
 from slimjobs.deploy.simulation.findings import Finding, Findings, RunTimes
 from slimjobs.deploy.simulation.load import LoadModel
@@ -38,7 +39,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft.types import Entry, EntryKind
-from slimjobs.eventlog.utc import DAY_MS
+from slimjobs.eventlog.utc import DAY_MS, HOUR_MS
 from slimjobs.projections.history.views import HistoryResult, HistoryStatus, RunFilter
 from slimjobs.projections.queues.pools import pool_names
 from slimjobs.projections.queues.slots import taken_slots
@@ -58,6 +59,7 @@ class Scenario(NamedTuple):
     """The input of a forecast.
 
     `period` is the range of its Unix milliseconds, and `steps` is the number of marks in each timeline.
+    `assumed` has the jobs whose behaviour has only the default duration.
     """
 
     configuration: Configuration
@@ -67,6 +69,7 @@ class Scenario(NamedTuple):
     behaviours: Mapping[str, Behaviour]
     period: range
     steps: int
+    assumed: Set[str] = frozenset()
 
 
 class JobForecast(msgspec.Struct, frozen=True, rename="pascal"):
@@ -130,18 +133,38 @@ async def forecast(scenario: Scenario, seed: int, report: Callable[[int], None])
         state = engine.node.state
         active = (each for each in state.schedules.all_in_force() if not each.is_paused and not each.has_ended)
         later = ", ".join(sorted({each.job for each in active if each.next_due not in period}))
+        due = {each.job for each in _due_schedules(state, period)}
         observer, runs_by_job, backlogs = await _simulate(engine, scenario, report)
         jobs = _job_forecasts(engine, observer.meter, runs_by_job, scenario)
+        pools = [
+            PoolForecast(each, state.pools.slots.get(each), observer.pool_peaks[each]) for each in pool_names(state)
+        ]
+        await _await_deadlines(engine, period)
+        deadlines = judge_deadlines(engine, due, scenario.assumed, period.start)
     for schedules in backlogs.trials():
         backlogs.learn_from(await _trial(scenario, seed, report, schedules))
     findings = observer.findings
-    for finding in backlogs.findings():
+    for finding in (*backlogs.findings(), *deadlines.findings):
         findings.add(finding)
     notes = [*sorted(findings.rejections), *backlogs.notes()]
+    if deadlines.untested:
+        notes.append(f"no schedule starts {', '.join(deadlines.untested)} in this period, so DoneBy was not tested")
     if later:
         notes.append(f"the period is too short to include all schedules of {later}")
-    pools = [PoolForecast(name, state.pools.slots.get(name), observer.pool_peaks[name]) for name in pool_names(state)]
     return Forecast(seed, findings.in_order(), jobs, pools, notes, is_conclusive=not backlogs.unclear())
+
+
+async def _await_deadlines(engine: SimulationEngine, period: range) -> None:
+    """Go on until the period's work is done or late. The schedules go on too, since their runs compete with it."""
+    watch = engine.world.deadlines
+    watch.last_due = period[-1]
+    engine.world.on_entries = lambda _: None
+    attempts = engine.world.runner.attempts
+    in_period = len(attempts)
+    while watch.has_undecided_work(engine.node.state, engine.node.wall_ms):
+        if len(attempts) - in_period > MAX_RUNS:
+            raise SimulationError(f"the period's deadlines come only after more than {MAX_RUNS:,} further attempts")
+        await engine.advance(HOUR_MS)
 
 
 async def _trial(scenario: Scenario, seed: int, report: Callable[[int], None], schedules: Set[ScheduleId]) -> Backlogs:

@@ -61,6 +61,15 @@ class SentNotification(ComparesGivenFields, frozen=True):
         return hash((self.webhook, self.job, self.at))
 
 
+class MissedDeadline(msgspec.Struct, frozen=True):
+    """A deadline (`DoneBy`) at which some work of a job was not done."""
+
+    job: str
+    deadline: datetime
+    count: int = 1
+    """How many scheduled times or runs have missed it."""
+
+
 class Behaviour(msgspec.Struct, frozen=True):
     """What the attempts of a job do."""
 
@@ -144,7 +153,21 @@ class ListNotifications(msgspec.Struct, frozen=True, tag="ListNotifications"):
     pass
 
 
-Call = SetBehaviour | Advance | Outage | Reload | LoseResponses | ReadClock | ListAttempts | ListNotifications
+class ListMissedDeadlines(msgspec.Struct, frozen=True, tag="ListMissedDeadlines"):
+    pass
+
+
+Call = (
+    SetBehaviour
+    | Advance
+    | Outage
+    | Reload
+    | LoseResponses
+    | ReadClock
+    | ListAttempts
+    | ListNotifications
+    | ListMissedDeadlines
+)
 
 
 class CallResult(msgspec.Struct, frozen=True):

@@ -33,6 +33,7 @@ from slimjobs.core.node.startup import OpenedNode, machine_from_log
 from slimjobs.core.ports.output import OutputPort
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 from slimjobs.deploy.server.node_settings import machine_settings, storage_options
+from slimjobs.deploy.simulation.deadlines import DeadlineWatch
 from slimjobs.deploy.simulation.disk import OnDemandHistory, VirtualDirectory
 from slimjobs.deploy.simulation.held_requests import HeldRequests
 from slimjobs.deploy.simulation.messages import SimulationError
@@ -68,6 +69,7 @@ class Surroundings:
     holds_time: bool = False
     """Whether such a request is `held` until the test has moved the time, instead of moving the time itself."""
     held: HeldRequests = field(default_factory=HeldRequests)
+    deadlines: DeadlineWatch = field(default_factory=DeadlineWatch)
     cron_jobs: tuple[ports.FoundDefinition, ...] = ()
     responses_to_lose: int = 0
     on_entries: Callable[[Sequence[Entry]], None] = lambda _: None
@@ -262,6 +264,7 @@ class VirtualNode(MachineService):
             await trio.lowlevel.checkpoint()
             if not is_done():  # another request may have moved the time meanwhile
                 due_ns = min(each for each in (self._wake_ns, self._timeline.next_ns, end_ns) if each is not None)
+                self._world.deadlines.before_time_moves(self.state, due_ns // MILLISECOND)
                 self._timeline.run_for(max(0, due_ns - self._timeline.now_ns))
                 self._settle()
 
@@ -292,6 +295,7 @@ class VirtualNode(MachineService):
                 self._wake_ns = None if monotonic_ns is None else self._started_ns + monotonic_ns
             case disk_requests.Persist():
                 self._disk.serve([output])
+                self._world.deadlines.read(self.state, output.entries)
                 self._world.on_entries(output.entries)
             case outputs.StartEffect():
                 self._post(inputs.EffectEnded(output.effect_id, self._world.runner.carry_out(output.unpack())))

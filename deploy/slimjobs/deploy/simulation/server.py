@@ -184,6 +184,8 @@ class _Service:
                 return engine.world.runner.attempts
             case messages.ListNotifications():
                 return engine.world.receiver.received
+            case messages.ListMissedDeadlines():
+                return engine.missed_deadlines()
             case messages.SetBehaviour(job, behaviour):
                 engine.set_behaviour(job, behaviour)
             case messages.Advance(duration_ms):

@@ -96,8 +96,9 @@ def simulate(
 
     A CONFIGURATION is a file or folder, or Kubernetes manifests with ConfigMaps and CronJobs.
 
-    Findings are scheduled times without a run, timeouts, jobs without a success within ExpectSuccessSeconds, dropped
-    follow-ups, queues that only grow, and schedules whose runs are replaced before they finish.
+    Findings are missed deadlines (DoneBy), deadlines that depend on an unknown duration, scheduled times without a run,
+    timeouts, jobs without a success within ExpectSuccessSeconds, dropped follow-ups, queues that only grow, and
+    schedules whose runs are replaced before they finish.
     """
     if not for_ms:
         raise click.UsageError("--for must be longer than 0s.")
@@ -124,7 +125,10 @@ def simulate(
         period = range(from_ms, from_ms + for_ms + 1)
         steps = JSON_STEPS if as_json else timeline_steps(jobs, for_ms)
         orchestrator = named_orchestrator(variables, settings)
-        scenario = Scenario(files.configuration, files.cron_jobs, settings, orchestrator, behaviours, period, steps)
+        assumed = {job for job, each in durations.items() if each.source is DurationSource.ASSUMED}
+        scenario = Scenario(
+            files.configuration, files.cron_jobs, settings, orchestrator, behaviours, period, steps, assumed
+        )
         result = _search(scenario, range(seed, seed + seeds))
     except SimulationError as error:
         raise CommandError(ExitCode.USAGE, str(error)) from None

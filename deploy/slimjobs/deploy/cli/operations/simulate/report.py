@@ -17,7 +17,8 @@ from slimjobs.eventlog.utc import utc_seconds
 
 _FINDINGS: Final = {
     FindingKind.SKIPPED_INSTANT: "skipped an instant",
-    FindingKind.MISSED_DEADLINE: "missed a deadline",
+    FindingKind.TIMED_OUT: "timed out",
+    FindingKind.WORK_LATE: "missed its deadline",
     FindingKind.OVERDUE: "became overdue",
     FindingKind.DROPPED_FOLLOW_UP: "was dropped as a follow-up",
     FindingKind.GROWING_QUEUE: "has a queue that only grows",
@@ -114,6 +115,8 @@ def print_report(report: SimulationReport) -> None:
 
 
 def _finding_text(finding: Finding) -> str:
+    if finding.kind is FindingKind.UNKNOWN_DURATION:
+        return f"{finding.job} has a deadline that cannot be judged ({finding.detail})"
     when = f"{finding.count} times, first at" if finding.count > 1 else "at"
     when = "from" if finding.kind is FindingKind.GROWING_QUEUE else when
     return f"{finding.job} {_FINDINGS[finding.kind]} {when} {utc_seconds(finding.first_at)} ({finding.detail})"

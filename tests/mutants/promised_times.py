@@ -11,6 +11,7 @@ SHUTDOWN: Final = "deploy/server/test_shutdown.py"
 CLUSTER: Final = "core/machine/test_promised_times.py"
 LATE_WORK: Final = "core/machine/test_late_work.py"
 ALERTS: Final = "core/machine/test_fault_alerts.py"
+DEADLINES: Final = "core/machine/test_deadline_alerts.py"
 REPORTER: Final = "core/machine/alerts/reporter.py"
 UPDATES: Final = "e2e/dashboard/test_update_times.py"
 LIVE: Final = "e2e/dashboard/test_live.py"
@@ -136,6 +137,20 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "LOOK_INTERVAL_MS: Final = 10_000",
         "LOOK_INTERVAL_MS: Final = 20_000",
         (f"{ALERTS}::test_failure_and_its_end_are_each_sent_within_ten_seconds",),
+    ),
+    Mutant(
+        "idle-leader-sleeps-through-a-deadline",
+        "core/machine/alerts/finder.py",
+        "sighting_of(entry, due_at=deadline)",
+        "sighting_of(entry, due_at=None)",
+        (f"{DEADLINES}::test_idle_leader_sends_the_alert_at_the_deadline",),
+    ),
+    Mutant(
+        "next-missed-deadline-waits-two-hours",
+        "core/machine/alerts/known_faults.py",
+        "NEXT_DEADLINE_MS: Final = HOUR_MS",
+        "NEXT_DEADLINE_MS: Final = 2 * HOUR_MS",
+        (f"{DEADLINES}::test_each_miss_of_an_hourly_job_is_sent",),
     ),
     Mutant(
         "condition-is-sent-after-two-minutes",

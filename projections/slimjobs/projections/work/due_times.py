@@ -77,7 +77,7 @@ def _restore(state: State, row: _Row) -> None:
 
 
 TABLES: Final = (
-    SnapshotTable(82, _Row, _save, _restore),
+    SnapshotTable(82, tuple[str, bytes, tuple[DueTime, ...]], _save, _restore),
     mapping_table(83, tuple[str, int], lambda state: state.failed_items_due),
 )
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.durations import parse_duration
+from slimjobs.core.configuration.durations import parse_duration
 from slimjobs.core.node.history.filters import MAX_TIME_MS, parse_day, parse_statuses, parse_time
 from slimjobs.eventlog.utc import utc_millis
 from slimjobs.projections.history.views import HistoryStatus

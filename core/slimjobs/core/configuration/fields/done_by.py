@@ -9,7 +9,7 @@ import re
 from datetime import time
 from typing import Final
 
-from slimjobs.core.durations import parse_duration
+from slimjobs.core.configuration.durations import parse_duration
 from slimjobs.core.json.tree import JsonLocation, printable
 from slimjobs.eventlog.utc import DAY_MS
 

@@ -38,8 +38,8 @@ def dismiss(target: str, notices: bool, reason: str | None, url: str, as_json: b
     --notices marks these too, and gives up no work. It also marks a run that is a day late as a permanent worker, which
     ends its fault until the job succeeds.
 
-    No running run is stopped. A run that hangs stays listed until it ends. A job without a success within
-    ExpectSuccessSeconds stays listed until it succeeds.
+    No running run is stopped. A run that hangs stays listed until it ends, but JOB gives up the deadlines of DoneBy
+    that have passed. A job without a success within ExpectSuccessSeconds stays listed until it succeeds.
     """
     job, slash, name = target.partition("/")
     if slash and (not job or not name or "/" in name):  # with an unset variable, JOB/ must not dismiss the job

@@ -11,9 +11,9 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.durations import parse_duration
 from slimjobs.core.decide.access import missing_right
 from slimjobs.core.decide.errors import Forbidden, UnknownRun
-from slimjobs.core.durations import parse_duration
 from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history import filters, rendering
 from slimjobs.core.node.history.api import HistoryQueries

@@ -24,8 +24,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "end-of-a-fault-hides-a-held-back-one",
         "core/machine/alerts/changes.py",
-        "with_released_faults(comparison, known_steps, survey.with_row)",
-        "known_steps",
+        "if held.fault.job in jobs_with_an_end:",
+        "if False:",
         ("core/machine/test_held_back_alerts.py::test_failure_is_not_held_back_past_the_end_of_its_jobs_other_fault",),
     ),
     Mutant(
@@ -143,8 +143,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "alerts-new-leader-ends-held-back-faults",
         "core/machine/alerts/changes.py",
-        "if comparison.is_leader_new and changes.has(Move.IS_HELD_BACK):",
-        "if False:",
+        " and not (held and comparison.is_leader_new):",
+        ":",
         (f"{HELD_BACK}::test_new_leader_does_not_end_a_held_back_fault_of_which_it_has_yet_to_hear",),
     ),
     Mutant(
@@ -164,8 +164,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "alerts-lone-end-is-only-counted",
         "core/machine/alerts/messages.py",
-        "now_ms, began, ended, ongoing,",
-        "now_ms, began, FaultList(1) if ended.count == 1 else ended, ongoing,",
+        "(*entries(ended), *dropped)",
+        "(*entries(ended if len(ended) > 1 else ()), *dropped)",
         (f"{RECEIVER}::test_end_of_a_lone_failure_must_be_named",),
     ),
     Mutant(
@@ -179,16 +179,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "alerts-fault-ends-although-a-step-has-missed-work",
-        "core/machine/alerts/known_faults.py",
-        "    if comparison.may_have_missed_work(row.job):",
-        "    if False:",
+        "core/machine/alerts/steps.py",
+        "return has_schedules_changed and job in self.state.schedules.by_job",
+        "return False",
         (f"{IN_STEPS}::test_edit_that_gives_the_schedule_a_new_id_does_not_end_its_fault",),
     ),
     Mutant(
         "alerts-fault-begins-with-work-that-is-gone",
-        "core/machine/alerts/reporter.py",
-        "if changes.begins_with_work_that_is_gone(state, found):",
-        "if False:",
+        "core/machine/alerts/records.py",
+        "return newest is not None and find_item(self._state, fault.job, newest.id) is None",
+        "return False",
         (f"{IN_STEPS}::test_work_that_is_given_up_meanwhile_is_never_resolved",),
     ),
     Mutant(

@@ -1,67 +1,21 @@
 """Where a bound keeps the alerts from knowing whether work was done, no fault is called resolved."""
 
-import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import commands
-from slimjobs.core.machine.alerts import new_faults, problems, survey
+from slimjobs.core.machine.alerts import problems
 from slimjobs.core.machine.attention import findings
 from slimjobs.core.machine.inputs import AttentionReported
-from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.work import failed_run_folds
-from tests.core.machine.support.alert_scene import AlertScene, many_jobs
-from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE
+from tests.core.machine.support.alert_scene import AlertScene
+from tests.core.machine.support.work_scene import HOUR, JOB, MINUTE
 
 KEPT = replace(JOB, ttl_seconds_after_finished=HOUR)
 
 
 def ends(received):
     return {each["Job"]: each["Outcome"] for message in received for each in message.data["Ended"]}
-
-
-@pytest.fixture
-def crowded(monkeypatch):
-    """Three jobs have two failures each, but only two faults have a row. Returns the scene and the third job."""
-    for module in survey, new_faults:
-        monkeypatch.setattr(module, "MAX_ROWS_PER_KIND", 2)
-    scene = AlertScene(jobs=dict.fromkeys(many_jobs(3), KEPT))
-    for job in scene.jobs:
-        scene.fail_once(job, "acme")
-        scene.fail_once(job, "bolt")
-    scene.wait(5 * MINUTE)
-    [counted] = (job for job in scene.jobs if f"RunFailed/{job}" not in scene.state.faults.by_key)
-    return scene, counted
-
-
-def repair(scene, *jobs):
-    for job in jobs:
-        scene.succeed_once(job, "acme")
-        scene.succeed_once(job, "bolt")
-
-
-@pytest.mark.parametrize(("is_dismissed", "outcome"), [(True, "Closed"), (False, "Resolved")])
-def test_fault_that_gets_its_row_late_is_resolved_only_if_nothing_was_given_up(crowded, is_dismissed, outcome):
-    scene, counted = crowded
-    if is_dismissed:
-        scene.send(commands.DeleteRun(counted, scene.missing(counted)[0].run, internal=True))
-        assert restore(snapshot_frames(scene.state)).given_up == scene.state.given_up
-    repair(scene, *(scene.jobs.keys() - {counted}))
-    assert set(ends(scene.wait(2 * DAY)).values()) == {"Resolved"}
-    scene.succeed_once(counted, "bolt")
-    if not is_dismissed:
-        scene.succeed_once(counted, "acme")
-    assert ends(scene.wait(HOUR)) == {counted: outcome}
-    assert scene.state.given_up == {}
-
-
-def test_end_of_a_counted_fault_is_no_all_clear(crowded):
-    scene, counted = crowded
-    repair(scene, *(scene.jobs.keys() - {counted}))
-    scene.send(commands.DismissJob(counted, True))
-    [ended] = scene.wait(HOUR)
-    assert "1 more fault ended, and its work may be missing" in ended.message.text
-    assert "No reported fault remains" not in ended.message.text
 
 
 def test_cancelled_retry_counts_although_more_retries_have_followed():

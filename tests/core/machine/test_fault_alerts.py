@@ -146,53 +146,25 @@ def test_outage_that_skips_a_thousand_schedules_is_one_short_message():
     assert ended.message.text.startswith("Closed: dump: 1000 runs are given up (")
 
 
-def test_failure_beyond_the_remembered_ones_is_named_within_an_hour():
-    scene = AlertScene(jobs=many_jobs(104))
-    for number in range(102):
-        scene.fail_once(f"job-{number}")
-    [first] = scene.wait(5 * MINUTE)
-    scene.fail_once("job-102")
-    scene.wait(5 * MINUTE)
-    scene.fail_once("job-103")
-    [second] = scene.wait(3 * HOUR)
-    assert (second.second - first.second, counts([first, second])) == (HOUR, [(102, 0, 0), (2, 0, 102)])
-    assert second.summary == {"Began": [("RunFailed", "job-102"), ("RunFailed", "job-103")]}
-    for number in range(104):
-        scene.succeed_once(f"job-{number}")
-    assert counts(scene.wait(3 * HOUR)) == [(0, 104, 0)]
-
-
-def test_new_failure_takes_the_place_of_one_that_has_ended():
-    scene = AlertScene(jobs={"dump": JOB, **many_jobs(100)})
-    for job in many_jobs(100):
+def test_failure_beside_a_hundred_others_is_named_at_once():
+    scene = AlertScene(jobs={"dump": JOB, **many_jobs(101)})
+    for job in many_jobs(101):
         scene.fail_once(job)
-        scene.succeed_once(job)
-    assert counts(scene.wait(2 * MINUTE)) == [(100, 0, 0), (0, 100, 0)]
+    assert counts(scene.wait(5 * MINUTE)) == [(101, 0, 0)]
     scene.fail_once()
     assert summaries(scene.wait(LOOK)) == [{"Began": [FAILED]}]
 
 
-def test_failure_that_cancels_out_an_end_in_the_count_is_named_within_an_hour():
-    scene = AlertScene(jobs={"dump": JOB, **many_jobs(101)})
-    for job in many_jobs(101):
-        scene.fail_once(job)
-    scene.wait(5 * MINUTE)
-    [uncounted] = (job for job in many_jobs(101) if f"RunFailed/{job}" not in scene.state.faults.by_key)
-    scene.succeed_once(uncounted)
-    scene.fail_once()
-    [news] = scene.wait(HOUR)
-    assert FAILED in news.summary["Ongoing"]
-    assert scene.wait(20 * HOUR) == []
-
-
-def test_more_flapping_jobs_than_are_remembered_add_a_pair_of_messages_an_hour():
-    scene, received = AlertScene(jobs=many_jobs(110)), []
-    for job in [*scene.jobs, *list(scene.jobs)[:10] * 3]:  # the first ten get no row
+def test_each_of_many_flapping_jobs_is_held_back():
+    scene = AlertScene(jobs=many_jobs(110))
+    for job in scene.jobs:
         scene.fail_once(job)
         scene.succeed_once(job)
-        received += scene.wait(0 if len(scene.state.faults.failures) < 110 else 10)
-    assert counts(received) == [(110, 0, 0)]
-    assert counts(scene.wait(3 * HOUR)) == [(10, 110, 0), (0, 10, 0)]
+    assert counts(scene.wait(2 * MINUTE)) == [(110, 0, 0), (0, 110, 0)]
+    for job in "job-0", "job-109":
+        scene.fail_once(job)
+        scene.succeed_once(job)
+    assert scene.wait(3 * HOUR) == []
 
 
 # Skips and late work ------------------------------------------------------------------------------------------------

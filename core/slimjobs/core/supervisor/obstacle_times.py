@@ -113,8 +113,8 @@ class ObstacleTimes:
 
 
 def _is_reported(state: State, job: str) -> bool:
-    faults = state.faults.by_key.values()
-    return any(each.job == job and each.kind == AttentionKind.RUN_BLOCKED and each.awaits_end for each in faults)
+    row = state.faults.by_key.get(f"{AttentionKind.RUN_BLOCKED}/{job}")
+    return row is not None and row.awaits_end
 
 
 def may_be_strangers_doing(state: State, run: Run, kind: ObstacleKind) -> bool:

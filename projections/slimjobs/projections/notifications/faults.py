@@ -10,6 +10,8 @@ replicated so that a new leader neither repeats nor loses one. Take a job that b
 
 from __future__ import annotations
 
+from collections.abc import Hashable
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -19,6 +21,7 @@ from slimjobs.eventlog.events.faults import (
     FAULTS_LEVEL,
     GROWTH_LEVEL,
     OUTCOMES_LEVEL,
+    TEAMS_LEVEL,
     FailedRun,
     FaultsChanged,
     ReportedFault,
@@ -35,6 +38,11 @@ FAILING_JOBS_KEPT: Final = 300
 
 There may be 10,000 names with a schedule, so the oldest failure is forgotten first.
 """
+
+
+@lru_cache(maxsize=64, typed=True)
+def _shared[T: Hashable](value: T) -> T:
+    return value
 
 
 @added(FAULTS_LEVEL)
@@ -60,6 +68,7 @@ class JobFailures(msgspec.Struct, array_like=True, gc=False):
 
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "noticed")
+@added(TEAMS_LEVEL, "early_at")
 class ReportedFaults(msgspec.Struct, array_like=True):
     """What the alerts have reported so far. The state has one of these. Times are Unix ms."""
 
@@ -70,7 +79,7 @@ class ReportedFaults(msgspec.Struct, array_like=True):
     by_key: dict[str, ReportedFault] = {}
     """The reported faults, including those that have ended recently."""
     others: tuple[tuple[str, int], ...] = ()
-    """For each kind of fault, how many more there are than `by_key` remembers one by one."""
+    """For each kind of fault, how many more a release up to 0.11.0 has reported without giving them a row."""
     failures: dict[str, JobFailures] = {}
     """The failures by job name, oldest first.
 
@@ -81,7 +90,13 @@ class ReportedFaults(msgspec.Struct, array_like=True):
     reminded_at: int = 0
     """When the last message that listed everything was recorded. The daily message is due 24 hours later."""
     noticed: tuple[str, ...] = ()
-    """The keys of the notices in that message."""
+    """The keys of the notices in the last daily message."""
+    early_at: int = 0
+    """When only some webhooks have had a daily message since `reminded_at`, because they had news."""
+
+    @property
+    def last_daily_at(self) -> int:
+        return max(self.reminded_at, self.early_at)
 
     def awaits_end(self, job: str, key: str) -> bool:
         """Whether a later message has to report the end of this fault. Unreported failures count as a fault too."""
@@ -133,14 +148,23 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         self.others = event.others
         self.reminded_at = event.reminded_at
         self.noticed = event.noticed
+        self.early_at = event.early_at
         self.uninformed = tuple(each for each in self.uninformed if each in event.webhooks)
         for key in event.forgotten:
             del self.by_key[key]
-        self.by_key.update((each.key, each) for each in event.changed)
+        if event.forgotten and not self.by_key:
+            self.by_key = {}  # an emptied dict would keep its memory
+        for row in event.changed:
+            self.put_row(row)
         for job in event.counted:
             self.failures[job].unreported = 0
             self.failures[job].triggered = 0
             self.failures[job].follows_quiet_day = False
+
+    def put_row(self, row: ReportedFault) -> None:
+        """There may be 10,000 rows, so they share the values that most have in common."""
+        heard_by = row.heard_by and _shared(row.heard_by)
+        self.by_key[row.key] = replace(row, kind=_shared(row.kind), heard_by=heard_by)
 
     def note_message(self, webhooks: tuple[str, ...], written_at: int, follows_loss: bool) -> None:
         """Note an alert for these webhooks. If it `follows_loss`, it lists all faults again after a missed alert."""
@@ -153,16 +177,18 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         if webhook in self.webhooks and webhook not in self.uninformed:
             self.uninformed += (webhook,)
 
-    def follow_edit(self, schedule: ScheduleId, successor: ScheduleId) -> None:
-        """Point the faults of an edited schedule to its new id."""
-        for key, fault in self.by_key.items():
-            if fault.schedule == schedule:
+    def follow_edit(self, job: str, schedule: ScheduleId, successor: ScheduleId, level: int) -> None:
+        """Point the faults of an edited schedule to its new id. Older releases had further ones than the job's."""
+        for key in (failure_key(job),) if level >= TEAMS_LEVEL else self.by_key:
+            fault = self.by_key.get(key)
+            if fault is not None and fault.schedule == schedule:
                 self.by_key[key] = replace(fault, schedule=successor)
 
     def rebase(self, at: int) -> None:
         """Clamp the times from which waits count, after a clock reset."""
         self.written_at = min(self.written_at, at)
         self.reminded_at = min(self.reminded_at, at)
+        self.early_at = min(self.early_at, at)
         for key, fault in self.by_key.items():
             ended_at = fault.ended_at and min(fault.ended_at, at)
             peak_at = fault.peak_at and min(fault.peak_at, at)

@@ -11,12 +11,13 @@ The notifications about the end of a run are added by `run_folds`, and those abo
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from msgspec.structs import replace
 
 from slimjobs.eventlog.events.definitions import NotifyOutcome
-from slimjobs.eventlog.events.faults import FaultMessageQueued, FaultsChanged
+from slimjobs.eventlog.events.faults import TEAMS_LEVEL, FaultMessageQueued, FaultsChanged, ReportedFault
 from slimjobs.eventlog.events.notifications import (
     JobOverdue,
     JobRecovered,
@@ -97,7 +98,14 @@ def _give_up_notification(state: State, event: NotificationGivenUp) -> None:
 
 def _save_reported_faults(state: State) -> list[ReportedFaults]:
     """One row, or none while there is neither a webhook for alerts nor a failure."""
-    return [state.faults] if state.faults.webhooks or state.faults.failures else []
+    if not (state.faults.webhooks or state.faults.failures):
+        return []
+    return [replace(state.faults, by_key={}) if state.level >= TEAMS_LEVEL else state.faults]
+
+
+def _save_fault_rows(state: State) -> Iterable[ReportedFault]:
+    """There may be thousands, so they have a table of their own, which is written in small blocks."""
+    return state.faults.by_key.values() if state.level >= TEAMS_LEVEL else ()
 
 
 def _reset_clock(state: State, at: int) -> None:
@@ -145,6 +153,7 @@ TOPIC: Final = Topic(
             save=_save_reported_faults,
             restore=lambda state, row: setattr(state, "faults", row),
         ),
+        SnapshotTable(127, ReportedFault, save=_save_fault_rows, restore=lambda state, row: state.faults.put_row(row)),
         SnapshotTable(
             70,
             tuple[RunId, bytes],

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from slimjobs.eventlog.events import schedules
-from slimjobs.eventlog.events.faults import FaultMessageQueued, FaultsChanged
+from slimjobs.eventlog.events.faults import TEAMS_LEVEL, FaultMessageQueued, FaultsChanged
 from slimjobs.projections.schedules import ledger
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
@@ -24,7 +24,10 @@ from slimjobs.projections.work.outages import MAX_SHORT_MS, OUTAGES_LEVEL, Outag
 MAX_OUTAGES: Final = 5
 
 MAX_JOBS: Final = 100
-"""The most jobs that an outage counts one by one. `Default` may run 10,000 names."""
+"""The most names that an outage counts one by one, since `Default` may run 10,000.
+
+From event level 12 on, every defined job is counted too. Otherwise one team's jobs could hide the outage from another.
+"""
 
 TABLE: Final = SnapshotTable(
     57,
@@ -48,7 +51,7 @@ def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
     outage.last_skipped = max(outage.last_skipped, event.last)
     if schedule.plan.time_zone not in outage.zones:
         outage.zones += (schedule.plan.time_zone,)
-    _count(outage, schedule.job, event.count, event.waiting)
+    _count(state, outage, schedule.job, event.count, event.waiting)
 
 
 def _outage_of(state: State, event: schedules.ScheduleSkipped) -> Outage:
@@ -66,8 +69,10 @@ def _outage_of(state: State, event: schedules.ScheduleSkipped) -> Outage:
     return new
 
 
-def _count(outage: Outage, job: str, skipped: int, waiting: int) -> None:
-    if job not in outage.skipped and (outage.of_other_jobs or len(outage.skipped) == MAX_JOBS):
+def _count(state: State, outage: Outage, job: str, skipped: int, waiting: int) -> None:
+    is_always_counted = state.level >= TEAMS_LEVEL and job in state.current and skipped > 0
+    is_full = outage.of_other_jobs or len(outage.skipped) >= MAX_JOBS
+    if is_full and job not in outage.skipped and not is_always_counted:
         outage.of_other_jobs = max(outage.of_other_jobs + skipped, 0)
         return
     skipped_before, waiting_before = outage.skipped.pop(job, (0, 0))
@@ -79,7 +84,7 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
     """Takes back the count of times that the edited schedule will fire or skip once more."""
     repeated = skip_due_again(former, event) if state.outages else None
     if repeated is not None and state.outages[-1].since <= repeated.first:
-        _count(state.outages[-1], former.job, -repeated.count, 0)
+        _count(state, state.outages[-1], former.job, -repeated.count, 0)
 
 
 def skip_due_again(former: Schedule, event: schedules.ScheduleAdded) -> ledger.LedgerRow | None:

@@ -34,6 +34,14 @@ def summaries(received):
     return [each.summary for each in received]
 
 
+def of(webhook, received):
+    return [each for each in received if each.webhook == webhook]
+
+
+def entries(received, *lists):
+    return [entry for each in received for name in lists for entry in each.data[name]]
+
+
 def counts(received):
     return [tuple(each.data[f"{name}Count"] for name in ("Began", "Ended", "Ongoing")) for each in received]
 
@@ -60,6 +68,12 @@ class AlertScene(Scene):
     def load(self, *webhooks, **fields):
         self._loaded = WebhooksLoaded(frozenset(webhooks), faults=dict.fromkeys(webhooks, 0), **fields)
         self.tell(self._loaded)
+
+    def subscribe(self, jobs=(), **scopes):
+        """Each scope is True, or patterns with spaces between them. `jobs` has the job of each webhook with one."""
+        patterns = {name: tuple(scope.split()) for name, scope in scopes.items() if scope is not True}
+        self.load(*scopes, fault_patterns=patterns, jobs=dict(jobs))
+        return self
 
     def tell(self, *inputs):
         self.world.turn(*inputs)

@@ -12,17 +12,18 @@ The state keeps a *row* for each reported fault. Rows change in the same record 
 leader repeats nothing. `leader.notifier` delivers the messages.
 
     faults now (`finder`) ------+               +--> `messages` --+
-                                +--> `changes` -+                 +--> one record
+                                +--> `changes` -+                 +--> records
     faults reported (the rows) -+               +--> `records` ---+
 
 1. `reporter` decides when to compare, and `conditions` times the faults that often pass by themselves. Only these two
    remember anything outside the state. A node without such a webhook imports nothing else.
 2. `finder` turns each present fault into a *sighting*, with a key that identifies it (`sightings`).
-   `problems` removes users' input from a node's problems.
-3. `changes` sorts the sightings (`survey`), and decides for each fault whether it begins, goes on, ends or is held back
+   `missing_sightings` bounds their memory, and `problems` removes users' input from a node's problems.
+3. `changes` reads the sightings (`survey`), and decides for each fault whether it begins, goes on, ends or is held back
    (`steps`). `known_faults` has the rules for faults with a row, with `holding` and `growth`, and `new_faults` for the
-   others.
-4. `messages` picks the faults to name (`selection`) and words them (`descriptions`). `closure` tells whether an ended
-   fault's work was done. `outage_notices` adds the outages, which are sent once and have no row.
+   others. `audience` decides which webhooks get each fault.
+4. `messages` picks the faults to name (`selection`) and words them (`descriptions`) for each webhook (`entries`,
+   `team_view`). `job_messages` names all. `closure` tells whether an ended fault's work was done. `outage_notices` adds
+   the outages, which are sent once and have no row.
 5. `records` updates the rows.
 """

@@ -22,7 +22,7 @@ A missed deadline is never held back. If its job's fault is still open, that fau
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from math import inf
 from typing import Final
 
@@ -43,6 +43,9 @@ JOB_FAULT_KEPT_MS: Final = DAY_MS
 SERVICE_FAULT_KEPT_MS: Final = HOUR_MS
 """The same for a fault without a job. One that returns meanwhile is sent again, but its next end waits longer."""
 
+MANY_ROWS: Final = 1000
+"""With more, an ended fault is forgotten together with its name. Callers may invent names under `Default` all day."""
+
 END_DELAY_MS: Final = HOUR_MS
 """How long the end of a fault waits for another message to join. Good news is not urgent while other faults go on."""
 
@@ -60,11 +63,15 @@ def forgotten_at(comparison: Comparison, row: ReportedFault) -> float:
     """When the row may be removed. After that, the same fault would count as a new one."""
     if row.ended_at is None or row.is_held_back:
         return inf
+    state = comparison.state
+    is_name_gone = row.job and row.job not in state.current and row.job not in state.schedules.by_job
+    if is_name_gone and len(state.faults.by_key) > MANY_ROWS:
+        return comparison.now_ms
     return comparison.after(row.ended_at, JOB_FAULT_KEPT_MS if row.job else SERVICE_FAULT_KEPT_MS)
 
 
 def next_step(comparison: Comparison, row: ReportedFault, present: Mapping[str, Sighting]) -> Step | None:
-    """None if the fault has ended and not returned. `present` has the sightings of all faults with a row."""
+    """None if the fault has ended and not returned. `present` has its sighting, if there is one."""
     if row.ended_at is None:
         return _step_of_open_fault(comparison, row, present)
     return _step_of_ended_fault(comparison, row, present)
@@ -85,17 +92,10 @@ def step_in_daily_message(comparison: Comparison, held: Step, present: Mapping[s
     return step._replace(noted_row=held.noted_row)
 
 
-def with_released_faults(comparison: Comparison, steps: Sequence[Step], present: Mapping[str, Sighting]) -> list[Step]:
-    """A held-back fault begins when another fault of its job ends. That end alone would say that the job is well."""
-    jobs_with_an_end = {step.fault.job for step in steps if step.move is Move.ENDS}
-
-    def released(step: Step) -> Step:
-        if step.move is not Move.IS_HELD_BACK or step.fault.job not in jobs_with_an_end:
-            return step
-        due = _due_sighting(comparison, comparison.state.faults.by_key[step.fault.key], present)
-        return step if due is None else beginning(due)._replace(noted_row=step.noted_row, timer=step.timer)
-
-    return [released(step) for step in steps]
+def released(comparison: Comparison, held: Step, present: Mapping[str, Sighting]) -> Step:
+    """A held-back fault begins now, if it is there and due."""
+    due = _due_sighting(comparison, comparison.state.faults.by_key[held.fault.key], present)
+    return held if due is None else beginning(due)._replace(noted_row=held.noted_row, timer=held.timer)
 
 
 def _step_of_open_fault(comparison: Comparison, row: ReportedFault, present: Mapping[str, Sighting]) -> Step:

@@ -50,6 +50,8 @@ class Sighting(NamedTuple):
     """It is no fault, and only the daily message lists it."""
     missing: Summary | None = None
     """For a job's missing work."""
+    is_abridged: bool = False
+    """It lacks `missing` and `describe`, to save memory. `Comparison.unabridged` has them."""
     is_for: Callable[[Rights], bool] | None = None
     """Whether a webhook with these rights gets it, if that does not follow from its job."""
     describe_for: Callable[[Rights], AttentionEntry] | None = None

@@ -11,12 +11,16 @@ import msgspec
 from msgspec.structs import replace
 
 from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting
+from slimjobs.core.machine.stepping import StepBudget
 from slimjobs.eventlog.events.faults import ReportedFault
 from slimjobs.projections.state import State
 from slimjobs.projections.work.missing import Summary
 
 ROW_TEXT_LENGTH: Final = 150
 """How much of a fault's text its row keeps, for the message about its end."""
+
+VISITS_PER_TEXT: Final = 10
+"""Judging or describing one fault counts as so many visits (see `stepping`)."""
 
 
 class Timer(NamedTuple):
@@ -33,11 +37,14 @@ class Comparison(msgspec.Struct, frozen=True):
     now_ms: int
     kept_since: int
     """The history has the runs that ended since then."""
-    unreported_before: Mapping[str, int]
+    unreported_before: dict[str, int]
     """The jobs' unreported failures when the comparison began. It reads the sightings in steps."""
     schedule_changes_before: int
     missing: Mapping[str, Summary]
-    """The missing work of the jobs that have a row, once the sightings are read."""
+    """The missing work of each job, once the sightings are read."""
+    read_again: Callable[[str], Sighting | None]
+    """See `MissingSightings`."""
+    budget: StepBudget
     is_leader_new: bool
     """A leader that was just elected has yet to hear from the members, so a fault that it does not see may exist."""
     may_end: Callable[[ReportedFault], bool]
@@ -51,6 +58,10 @@ class Comparison(msgspec.Struct, frozen=True):
     def after(self, since: int, length_ms: int) -> int:
         """When a wait is over. One that begins far in the future is over now: another leader's clock was ahead."""
         return self.now_ms if since - self.now_ms >= length_ms else since + length_ms
+
+    def unabridged[F: AnyFault](self, fault: F) -> F | Sighting | None:
+        """None if the fault was abridged, and has gone since."""
+        return self.read_again(fault.job) if isinstance(fault, Sighting) and fault.is_abridged else fault
 
     def began_at(self, key: str) -> int:
         """The time in a fault's id. A fault that is not open begins with this comparison's message."""
@@ -78,6 +89,7 @@ class Move(enum.Enum):
     GOES_ON = enum.auto()
     ENDS = enum.auto()
     IS_HELD_BACK = enum.auto()
+    HAS_ENDED = enum.auto()  # earlier, but a webhook had no room for that message
 
 
 class Step(NamedTuple):
@@ -94,6 +106,8 @@ class Step(NamedTuple):
     changes_at: float = inf
     """When time alone may turn it into another step."""
     timer: Timer | None = None
+    to: tuple[str, ...] = ()
+    """The webhooks that get the fault. `changes` adds them."""
 
 
 def beginning(fault: AnyFault, *, has_returned: bool = False) -> Step:

@@ -39,7 +39,7 @@ MAX_TEXT_LENGTH: Final = 1000
 """`MAX_PER_KIND` and this limit the size of a member's report."""
 
 MAX_STUCK_JOBS: Final = 200
-"""The most jobs whose stuck or blocked runs the leader names. One lost machine or one policy can affect many jobs."""
+"""The most jobs whose stuck or blocked runs a list names. The alerts get all, so that no team's are left out."""
 
 PROBLEMS_INTERVAL_NS: Final = 5_000_000_000
 """How long a node reuses its list of problems for the alerts, since making that list reads every schedule."""
@@ -117,8 +117,9 @@ class Findings:
             *(notice(AttentionKind.PROBLEM, subject=subject) for subject in awaited),
             *(notice(AttentionKind.MEMBER_UNREACHABLE, subject=name) for name in unreachable),
             *merged_problems(by_node),
-            *(each for each in self.faults(now) if each.kind != AttentionKind.RUN_BLOCKED),
-            *_bounded(self._blocked_runs.for_alerts(self._journal.state, now.wall_ms), MAX_STUCK_JOBS),
+            *(each for each in self._of_nodes(now) if each.is_fault and each.kind != AttentionKind.PROBLEM),
+            *self.stuck_runs.entries(self._journal.state, now.wall_ms),
+            *self._blocked_runs.for_alerts(self._journal.state, now.wall_ms),
         ]
 
     def has_heard_from(self, nodes: Collection[str], now: Now) -> bool:
@@ -141,16 +142,20 @@ class Findings:
 
     def of_cluster(self, now: Now) -> tuple[AttentionEntry, ...]:
         """All findings that this node knows. Only the leader knows more than its own."""
-        by_node = {self._name: self.of_node(now)}
         if self._raft.role is not Role.LEADER:
-            return tuple(_merged(by_node))
+            return tuple(_merged({self._name: self.of_node(now)}))
+        stuck = _bounded(self.stuck_runs.entries(self._journal.state, now.wall_ms), MAX_STUCK_JOBS)
+        blocked = _bounded(self._blocked_runs.entries(self._journal.state, now.wall_ms), MAX_STUCK_JOBS)
+        return self._of_nodes(now, of_runs=(*stuck, *blocked))
+
+    def _of_nodes(self, now: Now, of_runs: Iterable[AttentionEntry] = ()) -> tuple[AttentionEntry, ...]:
+        """What the leader knows of all nodes, in the order of the list."""
+        by_node = {self._name: self.of_node(now)}
         runners = {self._name: self._reports.runner}
         for name, received in self._member_reports(now).items():
             by_node[name] = received.findings
             runners[name] = received.report.runner
-        stuck = _bounded(self.stuck_runs.entries(self._journal.state, now.wall_ms), MAX_STUCK_JOBS)
-        blocked = _bounded(self._blocked_runs.entries(self._journal.state, now.wall_ms), MAX_STUCK_JOBS)
-        return *_separate_runners(runners), *self.unreachable_members.entries(now), *stuck, *blocked, *_merged(by_node)
+        return *_separate_runners(runners), *self.unreachable_members.entries(now), *of_runs, *_merged(by_node)
 
     def faults(self, now: Now) -> list[AttentionEntry]:
         """The faults among `of_cluster`, except `Problems`, which have their own metric and log messages."""

@@ -49,7 +49,7 @@ class MissingWork:
         """For each of the `jobs` that has any, what belongs to its fault. No item is in two of them."""
         unnamed = missing.summary_of_unnamed(self._state) if self._may_have_unnamed(DEFAULT_DEFINITION) else NOTHING
         for job in self.jobs():
-            summary = yield from self._summary(job, self._scope(job, once=True))
+            summary = yield from self.summary_of_fault(job)
             if job == DEFAULT_DEFINITION:
                 summary = summary.plus(unnamed)
                 unnamed = NOTHING
@@ -57,6 +57,10 @@ class MissingWork:
                 yield job, summary
         if unnamed.total:
             yield DEFAULT_DEFINITION, unnamed
+
+    def summary_of_fault(self, job: str) -> Steps[Summary]:
+        """Like `summary`, but without the items that belong to the fault of `Default`."""
+        return self._summary(job, self._scope(job, once=True))
 
     def _summary(self, job: str, scope: RunScope) -> Steps[Summary]:
         state = self._state

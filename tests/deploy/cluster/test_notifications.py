@@ -159,7 +159,7 @@ def test_group_and_its_requeued_item_fail_once_and_recover(tmp_path):
             served.until_status("imports", served.trigger("imports"), "Failed")
             served.until(lambda: "Job 'imports' is overdue" in problems(served), "the group is overdue")
             repaired.touch()
-            served.trigger("imports")
+            Client(served.url).retry_missing(job="imports")  # a new trigger would leave the failed group missing
             served.until(lambda: len(ops.requests) == 4, "both have recovered")
             sent = {(data["Job"], data["Outcome"]): data for data in (each.json["data"] for each in ops.requests)}
             assert served.get(f"/runs/{sent['item', 'FirstFailure']['Id']}")["RetryOf"]

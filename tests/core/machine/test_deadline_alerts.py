@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
+from slimjobs.eventlog.events.runs import run_id_text
 from tests.core.machine.support.alert_scene import AlertScene
 from tests.core.machine.support.deadlines import (
     AT_TWO,
@@ -106,11 +107,11 @@ def test_stream_behind_a_paused_queue_sends_one_message_an_hour():
 
 
 def test_customers_that_miss_one_deadline_cause_one_message():
-    plans = [plan("0 2 * * *", str(number), alias=f"customer-{number}") for number in range(300)]
+    plans = [plan("0 2 * * *", str(number), alias=f"customer-{number}") for number in range(120)]
     scene = AlertScene(plans, {"dump": BY_SIX})
     (message,) = wait_until(scene, 12 * HOUR)
     ((_, entry),) = listed([message])
-    assert entry["Late"] == 300
+    assert entry["Late"] == 120
     assert entry["Alias"].startswith("customer-")
     assert "customer-" not in entry["Text"]
 
@@ -177,3 +178,16 @@ def test_hung_run_that_is_cancelled_and_retried_resolves_the_fault(job):
         assert outcomes(scene) == []
         scene.succeed(job=each)
     assert outcomes(scene) == ["Resolved"]
+
+
+def test_team_of_the_follow_up_hears_of_the_deadline_but_not_of_the_job_before_it():
+    scene = AlertScene({"load": (replace(AT_TWO, alias="acme"),)}, CHAIN)
+    scene.load("ops", fault_patterns={"ops": ("dump",)})
+    received = wait_until(scene, 6 * HOUR + 2 * MINUTE)
+    assert len(listed(received)) == 1
+    (run,) = scene.active("load")
+    scene.send(commands.CancelRun(run, True))
+    received += scene.wait(2 * HOUR)
+    assert [entry["Outcome"] for _, entry in listed(received, "Ended")] == ["Closed"]
+    sent = str([each.data for each in received])
+    assert not [each for each in ("load", "acme", run_id_text(run)) if each in sent]

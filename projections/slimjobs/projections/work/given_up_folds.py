@@ -30,6 +30,8 @@ def note(state: State, job: str, count: int, named: Iterable[NamedWork], *, is_m
     for key in keys:
         if not state.faults.awaits_end(job, key):
             _note_for_counted_faults(state, key)
+    if state.level >= ONCE_LEVEL:  # the follow-ups of this work will not run either
+        keys += (f"WorkHeldUp/{each}" for each in (job, *state.chains().after(job, Link.UNLESS_FAILED)))
     rows = [state.given_up.setdefault(key, GivenUpWork(job)) for key in keys if state.faults.awaits_end(job, key)]
     rows += _rows_of_deadlines(state, job)
     room = max((MAX_NAMED - len(row.named) for row in rows), default=0)

@@ -18,7 +18,8 @@ leader repeats nothing. `leader.notifier` delivers the messages.
 1. `reporter` decides when to compare, and `conditions` times the faults that often pass by themselves. Only these two
    remember anything outside the state. A node without such a webhook imports nothing else.
 2. `finder` turns each present fault into a *sighting*, with a key that identifies it (`sightings`).
-   `missing_sightings` bounds their memory, and `problems` removes users' input from a node's problems.
+   `missing_sightings` bounds their memory, and `problems` removes users' input from a node's problems. `held_up` adds
+   the jobs that wait for another team's fault.
 3. `changes` reads the sightings (`survey`), and decides for each fault whether it begins, goes on, ends or is held back
    (`steps`). `known_faults` has the rules for faults with a row, with `holding` and `growth`, and `new_faults` for the
    others. `audience` decides which webhooks get each fault.

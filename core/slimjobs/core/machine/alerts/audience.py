@@ -90,6 +90,8 @@ class Audience:
             return False
         if isinstance(fault, Sighting) and fault.is_for is not None:
             return fault.is_for(viewer)
+        if isinstance(fault, ReportedFault) and fault.kind == AttentionKind.WORK_HELD_UP:
+            return subscriber.name in (fault.heard_by or ()) and viewer.covers(fault.job)
         if fault.job or viewer.is_admin:
             return viewer.covers(fault.job)
         if fault.kind == AttentionKind.POOL_PAUSED and fault.key.partition("/")[2] in self._pools_of(subscriber):

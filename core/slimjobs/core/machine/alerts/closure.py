@@ -12,6 +12,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.alerts.held_up import is_work_on_its_way
 from slimjobs.core.machine.alerts.sightings import AnyFault, fault_key, is_missing_work
 from slimjobs.core.machine.alerts.steps import Comparison
 from slimjobs.core.machine.attention.remedies import make_up, retry_command
@@ -19,6 +20,7 @@ from slimjobs.eventlog.events.faults import ReportedFault, failure_key
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds, utc_seconds
+from slimjobs.projections.definitions.chains import Link
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import given_up_folds, intended
 from slimjobs.projections.work.catch_up import is_each_time_work
@@ -81,6 +83,13 @@ def _awaits_run(comparison: Comparison, row: ReportedFault) -> bool:
     return queue.has_unfinished_runs and not is_decided
 
 
+def awaits_follow_up(comparison: Comparison, row: ReportedFault, released_at: int) -> bool:
+    """Whether the work that was held up until this time may still be done."""
+    state = comparison.state
+    is_lost = given_up_folds.of_fault(state, row.job, row.key).count or _has_new_missing_work(comparison, row)
+    return not is_lost and is_work_on_its_way(state, row.job, released_at)
+
+
 def _seen_at(state: State, key: str) -> int:
     """A row from below event level 11 lacks that time. It is no later than the last message."""
     row = state.faults.by_key[key]
@@ -103,6 +112,8 @@ def closure(comparison: Comparison, fault: AnyFault) -> Closure | None:
     job = fault.job
     if is_missing_work(fault):
         return _of_missing_work(comparison, fault)
+    if fault.kind == AttentionKind.WORK_HELD_UP:
+        return _of_held_up_work(comparison, fault)
     if not job or fault.kind not in _KINDS_THAT_NEED_A_SUCCESS:
         return _of_older_fault(fault)
     if fault.deadline is not None:
@@ -153,6 +164,22 @@ def _of_missing_work(comparison: Comparison, fault: AnyFault) -> Closure | None:
         return None
     texts, remedies, schedules = zip(*parts, strict=True)
     return Closure("; ".join(texts), "; ".join(remedies), sum(schedules, ()))
+
+
+def _of_held_up_work(comparison: Comparison, fault: AnyFault) -> Closure | None:
+    """A success may have been for other work, such as the next day's. The text names nothing of the jobs before it."""
+    state = comparison.state
+    job = fault.job
+    before = state.chains().before(job, Link.UNLESS_FAILED)
+    if given_up_folds.of_fault(state, job, fault.key).count:
+        return Closure("that work was given up", f"see what has run, and trigger the rest: {history_command(job)}")
+    if _has_new_missing_work(comparison, fault):
+        return Closure("the job has missing work", f"slimjobs missing {job}")
+    if not _has_succeeded(state, fault):
+        return Closure("no run has succeeded since", history_command(job))
+    if not before or any(each in comparison.missing for each in before):
+        return Closure(_REASONS[GivenUp.UNKNOWN], history_command(job))
+    return None
 
 
 def history_command(job: str) -> str:

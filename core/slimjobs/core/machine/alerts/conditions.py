@@ -38,6 +38,7 @@ _FROM_THE_LOG: Final = frozenset(
         AttentionKind.SCHEDULE_SKIPPED,
         AttentionKind.JOB_OVERDUE,
         AttentionKind.WORK_LATE,
+        AttentionKind.WORK_HELD_UP,
         AttentionKind.QUEUE_PAUSED,
         AttentionKind.QUEUE_LIMITED,
         AttentionKind.POOL_PAUSED,

@@ -9,6 +9,8 @@ from msgspec.structs import replace
 from slimjobs.core.machine.alerts.audience import Audience
 from slimjobs.core.machine.alerts.changes import Changes
 from slimjobs.core.machine.alerts.descriptions import FaultDescriber
+from slimjobs.core.machine.alerts.held_up import held_up_text
+from slimjobs.core.machine.alerts.sightings import Sighting
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step
 from slimjobs.core.machine.alerts.team_view import LateWorkFinder, View
 from slimjobs.eventlog.events.faults import Fault, FaultOutcome
@@ -40,6 +42,9 @@ class Entries:
         if step.move is Move.ENDS:
             return self.views[webhook].ended_fault(fault)
         entry = self.views[webhook].open_fault(fault)
+        if isinstance(fault, Sighting):
+            viewer = self.audience.subscribers[webhook].viewer
+            entry = replace(entry, text=entry.text + held_up_text(self.comparison.state, fault, viewer))
         # A later daily message will count the failures of a fault that goes on, and none may be counted twice.
         is_counted = step.move is Move.BEGINS or self.changes.is_daily_for_all(step)
         return entry if is_counted else replace(entry, failures=0)

@@ -29,7 +29,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.closure import closure, must_stay_open
+from slimjobs.core.machine.alerts.closure import awaits_follow_up, closure, must_stay_open
 from slimjobs.core.machine.alerts.growth import has_doubled
 from slimjobs.core.machine.alerts.holding import hold_ms
 from slimjobs.core.machine.alerts.sightings import RESTRICTIONS, Sighting, is_missing_work, unreported_failure
@@ -57,6 +57,8 @@ NEXT_DEADLINE_MS: Final = HOUR_MS
 
 So each miss of an hourly or a nightly job is sent at once, but a stream of late triggers sends one message an hour.
 """
+
+_KINDS_OF_LATE_WORK: Final = AttentionKind.WORK_LATE, AttentionKind.WORK_HELD_UP
 
 
 def forgotten_at(comparison: Comparison, row: ReportedFault) -> float:
@@ -110,7 +112,9 @@ def _step_of_open_fault(comparison: Comparison, row: ReportedFault, present: Map
     gone = comparison.timer(f"gone {row.key}")
     if comparison.may_have_missed_work(row.job):
         return Step(Move.GOES_ON, row, timer=gone)
-    is_abandoned_late_work = row.kind == AttentionKind.WORK_LATE and closure(comparison, row) is not None
+    if row.kind == AttentionKind.WORK_HELD_UP and awaits_follow_up(comparison, row, gone.since):
+        return Step(Move.GOES_ON, row, timer=gone)
+    is_abandoned_late_work = row.kind in _KINDS_OF_LATE_WORK and closure(comparison, row) is not None
     retry_expected_by = comparison.after(gone.since, WAIT_FOR_RETRY_MS)
     # Between two steps of a comparison, late work may move to a table that has been read already.
     may_come_back = is_abandoned_late_work or row.deadline is not None

@@ -113,7 +113,7 @@ def _has_done_its_part(state: State, item: str, of_group: Stoppage) -> bool:
 
 
 def held_up_entry(job: str, since: int, *, is_fault: bool) -> AttentionEntry:
-    cause = "" if is_fault else ", whose schedule is paused"
+    cause = "" if is_fault else ", which is paused"
     return AttentionEntry(
         AttentionKind.WORK_HELD_UP,
         AttentionSeverity.FAULT if is_fault else AttentionSeverity.NOTICE,

@@ -240,7 +240,7 @@ def _advice(label: str, fault: Fault) -> Iterator[str]:
         yield f"To run it again: {fault.retry_command}"
     if fault.make_up_command not in fault.remedy:
         yield f"To make up for all its schedules: {fault.make_up_command}"
-    if label == _NOTICE and fault.job:
+    if label == _NOTICE and fault.job and fault.kind != AttentionKind.WORK_HELD_UP:  # only the other team can mark it
         yield f"If it is intended: slimjobs dismiss --notices {fault.job}"
     elif fault.dismiss_command:
         yield f"If you do not need this work: {fault.dismiss_command}"

@@ -27,6 +27,9 @@ FAILING_COMMANDS = {
     "recipes/heartbeat": ["slimjobs try jobs.yaml heartbeat"],
     "recipes/leaked-token": ["slimjobs status"],
     "recipes/many-items": ["slimjobs wait $ALBUM"],
+    "reference/deadlines": [
+        "slimjobs simulate jobs.yaml --from 2027-03-22 --takes export=3h30m --takes report=1h --strict"
+    ],
     "recipes/parameters-and-result": ["slimjobs run --param CUSTOMER=acme --param DAYS=0 invoice"],
 }
 
@@ -82,7 +85,7 @@ def test_job_gets_the_variables_of_its_env_file_and_its_arguments(tmp_path, star
     assert "exported orders in eu for Ada Lovelace\n" in printed
 
 
-@pytest.mark.parametrize("name", ["getting-started", *RECIPES])
+@pytest.mark.parametrize("name", ["getting-started", "reference/deadlines", *RECIPES])
 def test_commands_print_what_the_page_shows(name, tmp_path):
     page = f"docs/{name}.md"
     transcript = Transcript(page)

@@ -100,6 +100,7 @@ def test_one_late_success_among_many_is_not_lost_in_their_band(definition):
         assert late["Late"] == 1
         assert late["From"] <= ms(6 * HOUR + 13 * MINUTE) <= late["To"] <= late["From"] + 24 * MINUTE * 1000
         assert sum(each["Count"] for each in marks if each["Kind"] == "Succeeded") == len(sim.attempts)
+        assert [each["Kind"] for each in marks].count("Deadline") == 1
 
 
 def test_lane_has_the_deadlines_of_work_that_is_queued_or_waits_for_another_job():
@@ -111,6 +112,9 @@ def test_lane_has_the_deadlines_of_work_that_is_queued_or_waits_for_another_job(
         trigger(sim, "invoice")
         assert lane(sim, "report") == [("Deadline", 6 * HOUR, 6 * HOUR, 1)]
         assert lane(sim, "invoice") == [("Deadline", 4 * HOUR, 4 * HOUR, 1)]
+        sim.advance(2 * HOUR)
+        assert row(sim, "invoice")["PastDeadline"]
+        assert not row(sim, "report")["PastDeadline"]
 
 
 @pytest.mark.parametrize(("role", "is_shown"), [("read", True), ("trigger", False), ("read shop-*", False)])

@@ -105,11 +105,11 @@ class LaneBuilder:
 
 
 def deadline_marks(axis: Axis, deadlines: Iterable[int]) -> list[Mark]:
-    """The marks of those deadlines that lie on the axis."""
+    """The marks of those deadlines that lie on the axis. One deadline from each slice is enough for a band."""
     lane = LaneBuilder(axis)
     for at in set(deadlines):
         lane.add(Mark(MarkKind.DEADLINE, at, at, 1))
-    return lane.marks()
+    return _merged(lane.marks(), 2 * axis.slice_ms)
 
 
 def lane_of(axis: Axis, marks: Iterable[Mark]) -> list[Mark]:

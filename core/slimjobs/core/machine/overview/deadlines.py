@@ -1,4 +1,4 @@
-"""Finds the deadlines of a job's undone work, as marks of its lane. The history adds those of ended runs.
+"""Finds the deadlines of a job's undone work, for its row and its lane. The history adds those of ended runs.
 
 Such work may have no bar in the lane: it is queued, or waits for a job before it.
 """
@@ -11,14 +11,13 @@ from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.due_work import due_work
 from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.roles import Right, Rights
-from slimjobs.projections.history.marks import Axis, Mark, deadline_marks
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 MAX_READ: Final = 1000
 """So many pieces of work are read for one lane. Thousands of customers usually share a few deadlines."""
 
 
-def marks_of_deadlines(state: State, viewer: Rights, job: str, axis: Axis) -> Steps[list[Mark]]:
+def open_deadlines(state: State, viewer: Rights, job: str) -> Steps[list[int]]:
     """Only for a role that may read all runs of the definition."""
     if not viewer.has_role or not access.may_use_job(state, viewer, Right.READ, job):
         return []
@@ -32,4 +31,4 @@ def marks_of_deadlines(state: State, viewer: Rights, job: str, axis: Axis) -> St
         deadlines.append(work.deadline)
         if len(deadlines) == MAX_READ:
             break
-    return deadline_marks(axis, deadlines)
+    return deadlines

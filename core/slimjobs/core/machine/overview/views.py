@@ -103,7 +103,8 @@ class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     cannot_run: bool
     """One of its schedules is neither paused nor ended, but cannot run."""
     marks: Sequence[Mark]
-    """The coming times, and those that an edit has passed over."""
+    """The coming times, those that an edit has passed over, and the deadlines of undone work."""
+    is_past_deadline: bool
     missing_items: MissingItems | None
     missing: MissingWork | None
     is_dismissed: bool

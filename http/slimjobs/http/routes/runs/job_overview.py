@@ -105,6 +105,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     `Lane` has at most 80 marks, by their start. Those of one kind merge if a sixtieth of the axis does not part them.
     `MissingItems` is null if no work is missing. `Missing` describes only the scheduled times among them.
     `Dismissed`: `LastRun` has failed, and an operator has dismissed that, or has given up its time by deleting it.
+    `PastDeadline`: some work has missed its `DoneBy`, and is still not done. Only roles with `read` learn of that.
     """
 
     name: str
@@ -127,6 +128,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     dismissed: bool
     missing_items: MissingItems | None
     cannot_run: bool
+    past_deadline: bool
 
 
 @schema_name("Overview")
@@ -170,6 +172,7 @@ _EXAMPLE_JOB: Final = OverviewJobJson(
     dismissed=False,
     missing_items=None,
     cannot_run=False,
+    past_deadline=False,
 )
 _EXAMPLE: Final = OverviewJson(
     total=1,
@@ -299,6 +302,7 @@ def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> 
         dismissed=row.is_dismissed,
         missing_items=row.missing_items,
         cannot_run=row.cannot_run,
+        past_deadline=row.is_past_deadline,
     )
 
 

@@ -14,6 +14,8 @@ import { runsWithIds } from "./run-ids.js";
  * @property {number} StartTimestamp
  * @property {number} FinishTimestamp
  * @property {number} [NotBeforeTimestamp]
+ * @property {number} [DoneByTimestamp]
+ * @property {boolean} [SucceededLate]
  * @property {boolean} [Retried]
  * @property {string[]} [Retries]
  * @property {string} [RequeuedAs]

@@ -505,6 +505,10 @@ SMALL_LOGS = {
         *FOUNDING,
         [LevelRaised(12), PoolPaused("all", is_copy=True), PoolResumed("all"), PoolPaused("all", is_copy=True)],
     ],
+    "fault-rows": [
+        *FOUNDING,
+        [LevelRaised(12), FaultsChanged(("ops",), (replace(SKIP, began_at=AT, heard_by=("ops",)),), early_at=AT)],
+    ],
     "holds": [
         *FOUNDING,
         [LevelRaised(5), PoolChanged("db", 5, 60), DefinitionDeclared(3, "fib", Source.CONFIGURATION, POOLED)],

@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
+from slimjobs.core.machine.attention import findings
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed
 from slimjobs.projections.work import outage_folds
 from tests.core.machine.support.alert_scene import OUTAGE, AlertScene, counts, entries, failures, of, summaries
@@ -123,7 +124,8 @@ def test_problem_of_the_service_goes_only_to_true():
     assert [each.webhook for each in received] == ["ops", "ops"]
 
 
-def test_problem_that_holds_up_a_job_goes_to_its_team_too():
+def test_problem_that_holds_up_a_job_goes_to_its_team_too(monkeypatch):
+    monkeypatch.setattr(findings, "PROBLEMS_INTERVAL_NS", 250 * 10**9)  # a node still reports it after its end
     scene = company(jobs={**JOBS, "billing-a": replace(JOB, max_queued_jobs=1)}, wakes_when_idle=True)
     scene.trigger(job="billing-a")
     scene.trigger(job="billing-a")
@@ -132,7 +134,8 @@ def test_problem_that_holds_up_a_job_goes_to_its_team_too():
     assert began["Text"] == "billing-a: its queue is at its MaxQueuedJobs, so triggers are refused"
     scene.succeed(job="billing-a")
     received += scene.wait(10 * MINUTE)
-    assert [each["FaultId"] for each in entries(of("billing", received), "Ended")] == [began["FaultId"]]
+    [ended] = entries(of("billing", received), "Ended")
+    assert (ended["FaultId"], ended["Outcome"]) == (began["FaultId"], "Resolved")
     assert of("data", received) == []
 
 

@@ -84,24 +84,26 @@ def _text_of_row(row: ReportedFault) -> str:
     return row.text if row.job or row.kind == AttentionKind.POOL_PAUSED else _PROBLEM
 
 
-def with_teams(conditions: Iterable[Sighting], problems: Iterable[Problem]) -> list[Sighting]:
+def problems_of_jobs(problems: Iterable[Problem]) -> dict[str, list[Problem]]:
     """Some problems hold up particular jobs, but their faults have no job. An example is a dependency of two jobs.
 
-    Each goes to the webhooks of those jobs too, with the text that a role gets.
+    Returns those that a role sees, by the key of their fault.
     """
     by_key = defaultdict[str, list[Problem]](list)
     for problem in problems:
         row = problem.kind.value
         if problem.job and not problem.by_stranger and row.role_text and row.alert and not row.alert.text:
             by_key[fault_key(AttentionKind.PROBLEM, "", alert_subject(problem.kind, problem.name))].append(problem)
+    return dict(by_key)
 
-    def for_teams(sighting: Sighting, own: list[Problem]) -> Sighting:
-        def is_for(viewer: Rights) -> bool:
-            return any(viewer.covers(each.job) for each in own)
 
-        return sighting._replace(is_for=is_for, describe_for=partial(_problem_entry, own))
+def with_teams(condition: Sighting, problems: Collection[Problem]) -> Sighting:
+    """The condition also goes to the webhooks of these problems' jobs, with the text that a role gets."""
 
-    return [for_teams(each, by_key[each.key]) if each.key in by_key else each for each in conditions]
+    def is_for(viewer: Rights) -> bool:
+        return any(viewer.covers(each.job) for each in problems)
+
+    return condition._replace(is_for=is_for, describe_for=partial(_problem_entry, problems)) if problems else condition
 
 
 def _problem_entry(problems: Iterable[Problem], viewer: Rights) -> AttentionEntry:

@@ -12,6 +12,7 @@ FLAKY: Final = ("simulation/months/test_months.py::test_flaky_job_causes_at_most
 HEALTHY: Final = ("simulation/months/test_months.py::test_healthy_months_send_nothing[0]",)
 URGENCY: Final = "simulation/months/test_months.py::test_growing_failures_are_sent_soon_and_steady_ones_rarely"
 HELD_BACK: Final = "core/machine/test_held_back_alerts.py"
+WARNINGS: Final = "core/machine/test_early_warning_alerts.py"
 LATE_WORK: Final = "core/machine/test_late_work.py"
 GROWING: Final = "core/machine/test_growing_failure_alerts.py"
 REPLACED: Final = "core/machine/test_replaced_try_alerts.py"
@@ -197,5 +198,19 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "any(_is_first_failure(state, each) for each in unreported)",
         "True",
         (f"{GROWING}::test_work_that_fails_again_after_a_quiet_day_is_nothing_new",),
+    ),
+    Mutant(
+        "alerts-warning-is-repeated",
+        "core/machine/alerts/warning_notices.py",
+        "warned = dict(state.faults.warned)",
+        "warned = {}",
+        (f"{WARNINGS}::test_neither_further_runs_nor_a_new_leader_repeat_it_and_the_fault_follows",),
+    ),
+    Mutant(
+        "alerts-idle-leader-sleeps-through-a-warning",
+        "core/machine/alerts/warning_notices.py",
+        "min([forecast.changes_at, ",
+        "min([inf, ",
+        (f"{WARNINGS}::test_idle_leader_wakes_when_a_hung_run_can_no_longer_be_repeated_in_time",),
     ),
 )

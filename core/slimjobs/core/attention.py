@@ -33,6 +33,7 @@ class AttentionKind(StrEnum):
     SCHEDULE_PAUSED = "SchedulePaused"
     PAUSE_LOST = "PauseLost"
     WORK_LATE = "WorkLate"
+    DEADLINE_AT_RISK = "DeadlineAtRisk"
     WORK_HELD_UP = "WorkHeldUp"
     RUN_WARNED = "RunWarned"
     RUN_STUCK = "RunStuck"
@@ -54,7 +55,7 @@ class AttentionKind(StrEnum):
 @added(10, "orchestrator_message", optional=True)
 @added(11, "missing", "under_way", "dismiss_command", optional=True)
 @added(12, "holds_up", optional=True)
-@added(12, "late_count", "deadline", "late_schedules", optional=True)
+@added(12, "late_count", "deadline", "late_schedules", "expected_end", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -105,6 +106,8 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The latest deadline that they have missed (Unix ms)."""
     late_schedules: tuple[ScheduleId, ...] = ()
     """A few of their schedules that have an alias."""
+    expected_end: int | None = None
+    """For an early warning: when the work with `deadline` is expected to end. `late_count` is then expected too."""
 
     @property
     def is_fault(self) -> bool:

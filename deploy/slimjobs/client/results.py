@@ -434,6 +434,7 @@ class AttentionItem(JsonView):
     holds_up = _texts("HoldsUp")
     late = _number("Late")
     deadline = _time("DeadlineTimestamp")
+    expected_end = _time("ExpectedEndTimestamp")
 
     @property
     def is_fault(self) -> bool:

@@ -435,6 +435,7 @@ RESULTS = {
         )
     ),
     "Dismissed/held": Dismissed((AttentionEntry("RunFailed", AttentionSeverity.FAULT, "", "", holds_up=("fib",)),)),
+    "Dismissed/risk": Dismissed((AttentionEntry("DeadlineAtRisk", AttentionSeverity.NOTICE, "", "", expected_end=AT),)),
     "Dismissed/late": Dismissed(
         (
             AttentionEntry(

@@ -34,6 +34,19 @@ def test_table_behaves_like_a_dict(seed):
             assert [*table.rows()] == [*table.items()] == [*model.items()]
 
 
+def test_present_rows_do_not_follow_later_changes():
+    table = PackedTable()
+    rows = [(b"%010d" % number, b"x" * (number % 7)) for number in range(200)]
+    for run, value in rows:
+        table.append(run, value)
+    present = table.present_rows()
+    table.drop_oldest()
+    table[rows[70][0]] = b"a longer value"
+    for run, _ in rows[100:]:
+        table.take(run)
+    assert list(present) == rows
+
+
 def test_missing_run_raises_key_error():
     with pytest.raises(KeyError):
         PackedTable().take(bytes(10))

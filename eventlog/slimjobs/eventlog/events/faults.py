@@ -69,7 +69,8 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @event_part(
     archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command "
-    "schedule failing_schedules make_up_command dismiss_command further_schedules began_at late_count deadline"
+    "schedule failing_schedules make_up_command dismiss_command further_schedules began_at late_count deadline "
+    "expected_end"
 )
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
@@ -77,7 +78,7 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(9, "make_up_command", optional=True)
 @added(11, "dismiss_command", "further_schedules", optional=True)
 @added(TEAMS_LEVEL, "began_at", optional=True)
-@added(12, "late_count", "deadline", optional=True)
+@added(12, "late_count", "deadline", "expected_end", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -116,6 +117,8 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     late_count: int = 0
     deadline: int | None = None
     """These two are as in `GET /attention`."""
+    expected_end: int | None = None
+    """For an early warning: when the work with `deadline` is expected to end."""
 
 
 @event_part(archive="count listed")
@@ -192,10 +195,12 @@ class AffectedWork(msgspec.Struct, frozen=True, array_like=True, gc=False):
     scheduled_at: int | None = None
 
 
-@event("FaultsChanged", archive="webhooks changed forgotten others counted reminded_at noticed affected early_at")
+@event(
+    "FaultsChanged", archive="webhooks changed forgotten others counted reminded_at noticed affected early_at warned"
+)
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "noticed", "affected")
-@added(TEAMS_LEVEL, "early_at", optional=True)
+@added(TEAMS_LEVEL, "early_at", "warned", optional=True)
 class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=False):
     """Updates the list of reported faults. The messages about the change are in the same record."""
 
@@ -215,6 +220,8 @@ class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=Fa
     """Further work that must be done before its fault is resolved."""
     early_at: int = 0
     """When only some webhooks last got the daily message, because they had news."""
+    warned: tuple[tuple[str, int], ...] = ()
+    """The jobs for which this record has an early warning, each with the latest deadline that it covers."""
 
 
 @event("FaultMessageQueued", archive="webhooks written_at began ended ongoing output_lines follows_loss notices")
@@ -240,7 +247,7 @@ class FaultMessageQueued(msgspec.Struct, frozen=True, array_like=True, tag=126, 
     follows_loss: bool = False
     """An earlier message was given up."""
     notices: FaultList = FaultList()
-    """New outages, and in the daily message what has lasted a day and may be intended."""
+    """New outages and early warnings, and in the daily message what has lasted a day and may be intended."""
 
 
 FaultEvent = FaultsChanged | FaultMessageQueued

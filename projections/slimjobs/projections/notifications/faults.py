@@ -33,6 +33,9 @@ from slimjobs.eventlog.utc import DAY_MS
 from slimjobs.projections.notifications.tables import SentValue
 from slimjobs.projections.work.failed_runs import LIST_LEVEL
 
+WARNING_KEPT_MS: Final = DAY_MS // 2
+"""How long after its deadline an early warning is remembered. Tomorrow's deadline is news again."""
+
 FAILING_JOBS_KEPT: Final = 300
 """The most job names whose last failure is kept.
 
@@ -68,7 +71,7 @@ class JobFailures(msgspec.Struct, array_like=True, gc=False):
 
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "noticed")
-@added(TEAMS_LEVEL, "early_at")
+@added(TEAMS_LEVEL, "early_at", "warned")
 class ReportedFaults(msgspec.Struct, array_like=True):
     """What the alerts have reported so far. The state has one of these. Times are Unix ms."""
 
@@ -97,6 +100,9 @@ class ReportedFaults(msgspec.Struct, array_like=True):
     @property
     def last_daily_at(self) -> int:
         return max(self.reminded_at, self.early_at)
+
+    warned: tuple[tuple[str, int], ...] = ()
+    """For each job with a recent early warning, the latest deadline that the warning has covered."""
 
     def awaits_end(self, job: str, key: str) -> bool:
         """Whether a later message has to report the end of this fault. Unreported failures count as a fault too."""
@@ -149,6 +155,9 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         self.reminded_at = event.reminded_at
         self.noticed = event.noticed
         self.early_at = event.early_at
+        if event.warned:
+            recent = {job: at for job, at in self.warned if at + WARNING_KEPT_MS > self.written_at}
+            self.warned = tuple((recent | dict(event.warned)).items())
         self.uninformed = tuple(each for each in self.uninformed if each in event.webhooks)
         for key in event.forgotten:
             del self.by_key[key]
@@ -189,6 +198,7 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         self.written_at = min(self.written_at, at)
         self.reminded_at = min(self.reminded_at, at)
         self.early_at = min(self.early_at, at)
+        self.warned = tuple((job, deadline) for job, deadline in self.warned if deadline <= at)
         for key, fault in self.by_key.items():
             ended_at = fault.ended_at and min(fault.ended_at, at)
             peak_at = fault.peak_at and min(fault.peak_at, at)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from array import array
 from collections import defaultdict
 from collections.abc import Iterator, MutableMapping
-from itertools import accumulate, pairwise
+from itertools import accumulate, chain, pairwise
 from typing import Final
 
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
@@ -38,6 +38,14 @@ class _Chunk:
         row = _find(self.ids, run, RUN_ID_BYTES) // RUN_ID_BYTES
         start = sum(self.sizes[:row]) if row else 0
         return row, start, start + self.sizes[row]
+
+    def frozen(self) -> _Chunk:
+        """A copy that keeps the present rows. Only `sizes` is changed in place."""
+        copy = _Chunk({})
+        copy.ids = self.ids
+        copy.sizes = self.sizes[:]
+        copy.values = self.values
+        return copy
 
     def runs(self) -> list[RunId]:
         ids = self.ids
@@ -86,6 +94,11 @@ class PackedTable(MutableMapping[RunId, bytes]):
         for chunk in self._chunks.values():
             yield from chunk.rows()
         yield from self._newest.items()
+
+    def present_rows(self) -> Iterator[tuple[RunId, bytes]]:
+        """The `rows` of this moment, which may be read while the table changes. The values are not copied."""
+        chunks = [each.frozen() for each in self._chunks.values()]
+        return chain(chain.from_iterable(each.rows() for each in chunks), list(self._newest.items()))
 
     def compare(self, first: RunId, second: RunId) -> int:
         """For two different runs of the table: -1 if the first was added earlier, otherwise 1."""

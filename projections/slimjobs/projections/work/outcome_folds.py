@@ -17,7 +17,7 @@ from slimjobs.eventlog.events import runs
 from slimjobs.projections.runs.listing import attempt_warnings
 from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import usual_time
+from slimjobs.projections.work import durations, usual_time
 from slimjobs.projections.work.outcomes import (
     DURATIONS_KEPT,
     EARLIER_PAUSES_KEPT,
@@ -81,6 +81,8 @@ def _record_duration(state: State, outcomes: JobOutcomes, run: Run) -> None:
     # After an upgrade, a job or a schedule without a usual time starts from the longest of the old `durations`.
     initial = usual_time.with_success(b"", max(outcomes.durations), state.at) if outcomes.durations else b""
     outcomes.successes = usual_time.with_success(outcomes.successes or initial, duration_ms, state.at)
+    if state.level >= durations.DURATIONS_LEVEL:
+        outcomes.latest_durations = durations.with_success(outcomes.latest_durations, duration_ms)
     outcomes.measured_since = outcomes.measured_since or state.at
     if state.at - outcomes.measured_since >= OLD_DURATIONS_KEPT_MS:
         outcomes.durations = ()

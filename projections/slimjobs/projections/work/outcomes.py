@@ -90,7 +90,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(STOPPED_TRY_LEVEL, "recent")
 @added(INCIDENTS_LEVEL, "incidents")
 @added(NAMES_LEVEL, "failures_by_name", "dismissed_names")
-@added(12, "declared_at")
+@added(12, "declared_at", "latest_durations")
 class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     """What is kept of one definition, for as long as its queue exists. Times are Unix ms."""
 
@@ -131,6 +131,8 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     """Only for `Default`: when single names were dismissed, oldest first. `dismissed_at` is for all of them."""
     declared_at: int | None = None
     """When the job got its queue, from event level 12 on. It may have had earlier runs, of which this knows nothing."""
+    latest_durations: bytes = b""
+    """How long the latest successes took, packed by `durations`."""
 
     @property
     def is_measured(self) -> bool:

@@ -461,5 +461,14 @@ EVENTS: tuple[Event, ...] = (
         faults.FaultList(),
         faults.FaultList(),
     ),
+    faults.FaultsChanged(("ops",), warned=(("fib", AT),)),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        faults.FaultList(),
+        faults.FaultList(),
+        faults.FaultList(),
+        notices=faults.FaultList(1, (faults.Fault("key", "DeadlineAtRisk", "fib", "", deadline=AT, expected_end=AT),)),
+    ),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

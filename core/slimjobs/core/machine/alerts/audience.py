@@ -65,7 +65,7 @@ class Audience:
 
     def of(self, fault: AnyFault) -> tuple[str, ...]:
         """The names of the webhooks that get this fault or notice."""
-        return self.shared(name for name, each in self.subscribers.items() if self._gets(each, fault))
+        return self.shared(name for name, each in self.subscribers.items() if self.gets(each, fault))
 
     def shared(self, names: Iterable[str]) -> tuple[str, ...]:
         """Thousands of faults have the same webhooks, so they use one tuple."""
@@ -82,7 +82,7 @@ class Audience:
         names = to if row.heard_by is None else row.heard_by
         return self.shared(name for name in names if name in self.subscribers and not self.is_new(name))
 
-    def _gets(self, subscriber: Subscriber, fault: AnyFault) -> bool:
+    def gets(self, subscriber: Subscriber, fault: AnyFault) -> bool:
         viewer = subscriber.viewer
         if fault.kind == AttentionKind.PROBLEM and self._is_about_webhook(fault, subscriber.name):
             return False

@@ -33,6 +33,8 @@ from slimjobs.eventlog.events.faults import Fault, FaultList, FaultMessageQueued
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.projections.work.outages import Outage
 lazy from slimjobs.core.machine.alerts.job_messages import JobMessages
+lazy from slimjobs.core.machine.alerts.warning_notices import warning_notices
+lazy from slimjobs.core.machine.attention.early_warning.entries import Risk
 
 _CANDIDATES_AT_ONCE: Final = 100
 
@@ -41,15 +43,18 @@ type _Messages = Mapping[str, Sequence[FaultMessageQueued]]
 
 
 class MessageWriter:
-    """Writes the messages about one comparison. `outages` are those that no message has had yet."""
+    """Writes the messages about one comparison. No message has had these `outages` and `warnings` yet."""
 
-    def __init__(self, entries: Entries, settings: MachineSettings, outages: Sequence[Outage]) -> None:
+    def __init__(
+        self, entries: Entries, settings: MachineSettings, outages: Sequence[Outage], warnings: Sequence[Risk]
+    ) -> None:
         self._entries = entries
         self._comparison = entries.comparison
         self._state = entries.comparison.state
         self._changes = entries.changes
         self._settings = settings
         self._outages = outages
+        self.warnings = warnings
         # Jobs share half of the limit of pending notifications, so that their messages push out no others.
         of_jobs = [each for each in self._changes.shares.values() if each.subscriber.job]
         room_bytes = settings.max_pending_notifications * NOTIFICATION_BYTES // 2
@@ -65,7 +70,7 @@ class MessageWriter:
     def is_due(self) -> bool:
         """Whether any webhook gets a message now, or the state must learn of other webhooks."""
         shares = self._changes.shares
-        if self._changes.message_at <= self._comparison.now_ms or self._outages:
+        if self._changes.message_at <= self._comparison.now_ms or self._outages or self.warnings:
             return True
         behind = (name for name, each in shares.items() if each.is_behind or name in self._entries.needing_all)
         can_catch_up = any(name not in self._jobs or self._jobs[name].has_room for name in behind)
@@ -107,7 +112,10 @@ class MessageWriter:
         return [*_shared_events(messages), *self._unheard_outages(messages)], heard_by
 
     def _notices_sent_once(self, subscriber: Subscriber) -> list[Fault]:
-        return list(outage_notices(self._state, self._outages, subscriber.viewer, self._settings.default_time_zone))
+        notices = list(outage_notices(self._state, self._outages, subscriber.viewer, self._settings.default_time_zone))
+        if self.warnings:
+            notices += warning_notices(self._state, self.warnings, self._entries.audience, subscriber)
+        return notices
 
     def _lasting_notices(self, webhook: str) -> FaultList:
         if webhook not in self._changes.daily:

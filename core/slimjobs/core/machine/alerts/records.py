@@ -67,6 +67,7 @@ class RecordWriter:
             return  # the next comparison knows better
         expired = sorted(self._changes.expired)
         messages, event = self._record(writer, first, is_last=not further)
+        event = replace(event, warned=tuple((each.job, each.deadline) for each in writer.warnings))
         yield [*messages, self._as_first(event, expired[:FORGOTTEN_PER_RECORD])]
         for steps in further:
             yield None

@@ -109,6 +109,12 @@ def _is_separate(state: State, schedule: Schedule, is_named: bool) -> bool:
     return is_named or is_each_time_work(state, schedule)
 
 
+def is_needless(state: State, run: RunId) -> bool:
+    """Whether someone has given up the work of this unfinished run, or another run has done it."""
+    overtaken = state.overtaken.get(run)
+    return run in state.dismissed_runs or (overtaken is not None and overtaken.ends_tries)
+
+
 class _WantedRun(NamedTuple):
     version: Version
     due: DueTime
@@ -125,8 +131,7 @@ def _wanted_run(state: State, run: RunId) -> _WantedRun | None:
         due = unpack_queued(packed).due_time
     else:
         return None
-    overtaken = state.overtaken.get(run)
-    if due is None or run in state.dismissed_runs or (overtaken is not None and overtaken.ends_tries):
+    if due is None or is_needless(state, run):
         return None
     return _WantedRun(state.versions[number], due)
 

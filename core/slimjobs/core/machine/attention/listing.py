@@ -32,6 +32,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.work.queries import owing_schedules
 from slimjobs.projections.work.unmet import Cause
 lazy from slimjobs.core.machine.attention.deadlines import with_aliases
+lazy from slimjobs.core.machine.attention.early_warning.entries import early_warnings
 
 MAX_LISTED: Final = 100
 """Thousands of schedules may be paused. Beyond this many of a kind and severity, they are only counted."""
@@ -45,12 +46,15 @@ _SUMMARIES: Final[dict[str, tuple[str, str, str]]] = {
 
 
 def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since: int) -> Steps[AttentionList]:
-    """Faults come before notices. Among each, those of the service come first, and then the jobs by name.
+    """Faults come before notices. Among each come first early warnings, then the service, and then the jobs by name.
 
     `kept_since`: the history has the runs that ended since then (Unix ms).
     """
     search = partial(_find_entries, query, ctx, node, kept_since)
     entries = yield from _confirmed(ctx.state, search, lambda found: any(each.is_fault for each in found))
+    if ctx.state.chains().with_deadline:
+        warnings = yield from early_warnings(ctx.state, query.rights, ctx.now_ms, ctx.budget)
+        entries = sorted((*warnings, *entries), key=lambda each: not each.is_fault)
     return AttentionList(tuple(entries))
 
 

@@ -94,6 +94,8 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     """How many pieces of work have missed the job's `DoneBy`, if any have."""
     deadline_timestamp: int | UnsetType = UNSET
     """The latest deadline that they have missed."""
+    expected_end_timestamp: int | UnsetType = UNSET
+    """For `DeadlineAtRisk`, whose work is only expected to be late: when the work with that deadline will end."""
 
 
 class FaultsData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):

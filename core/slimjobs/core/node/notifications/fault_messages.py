@@ -51,6 +51,7 @@ _ATTEMPT_REASONS: Final = {
 _SUBJECTS: Final[Mapping[str, str]] = {
     AttentionKind.RUN_FAILED: "failed",
     AttentionKind.WORK_LATE: "is late",
+    AttentionKind.DEADLINE_AT_RISK: "is expected to be late",
     AttentionKind.JOB_OVERDUE: "is overdue",
     AttentionKind.SCHEDULE_SKIPPED: "missed a scheduled time",
     AttentionKind.SCHEDULE_PAUSED: "has a paused schedule",
@@ -128,7 +129,8 @@ class FaultMessage:
         paragraphs += self._paragraphs(_BEGAN, queued.began, "began")
         if queued.ongoing.listed:
             paragraphs += self._paragraphs("Not resolved", queued.ongoing, "went on")
-        paragraphs += self._paragraphs(_NOTICE, lasting, "lasted over a day")
+        has_warning = any(each.kind == AttentionKind.DEADLINE_AT_RISK for each in lasting.listed)
+        paragraphs += self._paragraphs(_NOTICE, lasting, "came up" if has_warning else "lasted over a day")
         paragraphs += self._paragraphs(_ENDED, queued.ended, "ended")
         is_any_closed = any(each.outcome is FaultOutcome.CLOSED for each in queued.ended.listed)
         may_lack_work = is_any_closed or queued.ended.count > len(queued.ended.listed)
@@ -163,7 +165,7 @@ class FaultMessage:
         if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
             yield fault.list_command and f"To list them: {fault.list_command}"
-        yield from _advice(label, fault)
+        yield from _advice(_BEGAN if fault.kind == AttentionKind.DEADLINE_AT_RISK else label, fault)
         yield self._links.page(fault.page)
         if run is not None:
             yield (logs := self._logs(fault)) and f"Logs: {logs}"
@@ -210,6 +212,7 @@ class FaultMessage:
             failing_schedules=fault.failing_schedules or UNSET,
             make_up_command=fault.make_up_command or UNSET,
             late=fault.late_count or UNSET,
+            expected_end_timestamp=fault.expected_end or UNSET,
             deadline_timestamp=fault.deadline or UNSET,
         )
         if (run := fault.failed_run) is None:

@@ -191,3 +191,10 @@ def test_team_of_the_follow_up_hears_of_the_deadline_but_not_of_the_job_before_i
     assert [entry["Outcome"] for _, entry in listed(received, "Ended")] == ["Closed"]
     sent = str([each.data for each in received])
     assert not [each for each in ("load", "acme", run_id_text(run)) if each in sent]
+
+
+def test_team_of_the_follow_up_reads_the_deadline_in_the_zone_of_the_schedule_before_it():
+    scene = AlertScene({"load": (replace(AT_TWO, time_zone="Europe/Paris"),)}, CHAIN)
+    scene.load("ops", fault_patterns={"ops": ("dump",)})
+    received = wait_until(scene, 5 * HOUR + 2 * MINUTE)
+    assert "not done by 2023-11-15T06:00:00+01:00" in received[-1].message.text

@@ -92,7 +92,7 @@ class FaultDescriber:
             text=described.text[:MAX_TEXT_LENGTH],
             page=fault.job,
             nodes=described.nodes if len(state.members) > 1 else (),
-            time_zone=self._time_zone(fault.job, schedule),
+            time_zone=self._time_zone(fault, schedule),
             began_at=None if isinstance(fault, Sighting) and fault.is_notice else self._comparison.began_at(fault.key),
         )
         late = () if isinstance(described, ReportedFault) else described.late_schedules
@@ -136,10 +136,16 @@ class FaultDescriber:
         ]
         return replace(entry, schedule=next(iter(kept), None), further_schedules=tuple(kept[1:]))
 
-    def _time_zone(self, job: str, schedule_id: ScheduleId | None) -> str:
-        """The zone of the fault's schedule, or else of one of the job's. An external caller's choice is no fallback."""
+    def _time_zone(self, fault: AnyFault, schedule_id: ScheduleId | None) -> str:
+        """The zone of the fault's schedule, or else of one of the job's. An external caller's choice is no fallback.
+
+        The deadline of a follow-up is in the zone of a job before it, whose schedule the reader may not see.
+        """
+        before = () if fault.deadline is None else self._state.chains().before(fault.job)
         schedules = self._state.schedules
-        of_job = (each for each in schedules.of(job) if each.author is not Author.EXTERNAL)
+        of_job = (
+            each for job in (fault.job, *before) for each in schedules.of(job) if each.author is not Author.EXTERNAL
+        )
         schedule = (schedule_id and schedules.by_id.get(schedule_id)) or next(of_job, None)
         return schedule.plan.time_zone if schedule else self._default_time_zone
 

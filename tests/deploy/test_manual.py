@@ -31,6 +31,10 @@ FAILING_COMMANDS = {
         "slimjobs simulate jobs.yaml --from 2027-03-22 --takes export=3h30m --takes report=1h --strict"
     ],
     "recipes/parameters-and-result": ["slimjobs run --param CUSTOMER=acme --param DAYS=0 invoice"],
+    "recipes/three-teams": [
+        "SLIMJOBS_TOKEN=$BILLING slimjobs status 'billing-*'",
+        "SLIMJOBS_TOKEN=$DATA slimjobs run billing-invoices",
+    ],
 }
 
 

@@ -165,7 +165,7 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
 
 
 def _read_faults_and_lines(fields: readers.JsonObject) -> tuple[FaultScope, int]:
-    faults: FaultScope = fields.get_or("Faults", _read_faults, False)
+    faults = fields.get("Faults", _read_faults) or False
     lines = fields.get_or("OutputLines", readers.IntegerReader(0, MAX_OUTPUT_LINES), 0)
     if lines and not faults:
         advice = "For the messages of one job, set it in that job's 'Notify'"

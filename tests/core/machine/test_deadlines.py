@@ -292,6 +292,17 @@ def test_run_of_an_external_caller_and_its_follow_up_have_no_deadline():
     assert late(scene) == {}
 
 
+@pytest.mark.parametrize("has_key_first", [False, True])
+def test_schedule_of_an_external_caller_has_no_deadline(has_key_first):
+    scene = Scene((), {"dump": replace(JOB, done_by="1m" if has_key_first else None)})
+    scene.send(commands.AddSchedule(scene.new_id(), "dump", AT_TWO, internal=False))
+    wait_until(scene, 2 * HOUR)
+    edit(scene, done_by="1m")
+    scene.wait(10 * MINUTE)
+    assert scene.active()
+    assert late(scene) == {}
+
+
 def test_times_in_a_pause_have_no_deadline():
     scene = Scene((AT_TWO,), {"dump": BY_SIX})
     scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
@@ -356,6 +367,15 @@ def test_hung_backfill_is_still_guessed_to_be_late():
     assert late(scene) == {"dump": 0}
 
 
+def test_hung_run_whose_time_a_later_success_has_done_is_still_guessed_to_be_late():
+    scene = Scene((AT_TWO,), {"dump": replace(BY_SIX, number_parallel_job=2)})
+    for day in (1, 2):
+        wait_until(scene, day * DAY + 2 * HOUR)
+        scene.succeed(scene.active()[1])
+    assert late(scene) == {"dump": 0}
+    assert scene.faults() == [("WorkLate", "dump")]
+
+
 def test_run_keeps_the_deadline_with_which_it_was_accepted():
     scene, _ = nightly()
     edit(scene, done_by="09:00")
@@ -364,8 +384,21 @@ def test_run_keeps_the_deadline_with_which_it_was_accepted():
     assert scene.faults() == []
 
 
-def test_run_from_before_the_key_has_no_deadline():
-    scene, _ = nightly({"dump": PRIVATE})
+@pytest.mark.parametrize(("job", "succeeds"), [("dump", False), ("load", False), ("load", True)])
+def test_scheduled_run_from_before_the_key_gets_it(job, succeeds):
+    scene, run = nightly({**CHAIN, "dump": PRIVATE}, job)
+    edit(scene, done_by="06:00")
+    if succeeds:
+        scene.succeed(run)
+    wait_until(scene, 6 * HOUR - 1)
+    assert "dump" not in [each for each, count in late(scene).items() if count]
+    scene.wait(1)
+    assert late(scene)["dump"] == 1
+
+
+def test_trigger_from_before_the_key_has_no_deadline():
+    scene = Scene((), {"dump": PRIVATE})
+    scene.trigger()
     edit(scene, done_by="1m")
     scene.wait(10 * MINUTE)
     assert late(scene) == {}

@@ -21,14 +21,10 @@ from msgspec.structs import replace
 
 from slimjobs.eventlog.events.runs import DueTime
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, mapping_table
-from slimjobs.projections.work import identity
 from slimjobs.projections.work.failed_runs import Failed
 from slimjobs.projections.work.owed import Owed
-from slimjobs.projections.work.queries import owing_schedules
-from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY
 
 _INSTANT_AND_REQUEST: Final = struct.Struct(">QQ")
 
@@ -98,45 +94,3 @@ def note_new_time(state: State, schedule: ScheduleId, instant: int, due: DueTime
 def requests_of(owed: Owed) -> dict[int, int]:
     """The times that are unmet only because a person has asked for a run of them, each with when that was."""
     return dict(_INSTANT_AND_REQUEST.iter_unpack(owed.packed_requests))
-
-
-def of_time(schedule: Schedule, instant: int, requested_at: int | None) -> DueTime:
-    return DueTime(instant, schedule.plan_of(instant).time_zone, requested_at=requested_at)
-
-
-# Follow-ups ---------------------------------------------------------------------------------------------------------
-
-
-def after_success(state: State, run: Run) -> DueTime | None:
-    """The due time for the follow-ups of a run that is about to succeed. A repair passes on that of the missing work.
-
-    Otherwise a late follow-up would lose its deadline as soon as its parent was repaired.
-    """
-    return _of_repaired_time(state, run) or _of_repaired_entry(state, run) or run.due_time
-
-
-def _of_repaired_time(state: State, run: Run) -> DueTime | None:
-    if run.scheduled_at is None:
-        by_hand = (schedule for schedule, owed in owing_schedules(state, run.job) if owed.by_hand == run.run)
-        schedule_id = next((each.schedule for each in by_hand), None)
-    else:
-        schedule_id = state.owed.schedule_of(run.run)
-    if schedule_id is None:
-        return None
-    owed = state.owed.by_id[schedule_id]
-    unmet = owed.latest(LISTED_WITHOUT_KEY) if run.scheduled_at is None else owed.unmet_at(run.scheduled_at)
-    if unmet is None:
-        return None
-    return of_time(state.schedules.by_id[schedule_id], unmet.last_time, requests_of(owed).get(unmet.instant))
-
-
-def _of_repaired_entry(state: State, run: Run) -> DueTime | None:
-    name = state.versions[run.definition].name
-    row = state.failed_runs.get(name)
-    if row is None:
-        return None
-    for entry in map(row.at, identity.done_by(state, row, identity.work_of_run(state, run), run.admission)):
-        due_times = of_entry(state, name, entry)
-        if due_times and run.scheduled_at in (None, entry.instant):  # a later scheduled time has its own deadline
-            return due_times[-1]
-    return None

@@ -22,6 +22,7 @@ from slimjobs.core.configuration.cron.grammar import parse_cron
 from slimjobs.core.configuration.cron.instants import Timetable, utc_offset_at
 from slimjobs.core.configuration.cron.zones import is_time_zone
 from slimjobs.core.configuration.fields.done_by import duration_ms, time_of_day
+from slimjobs.core.decide.runs.owed_due_times import after_success, of_time
 from slimjobs.eventlog.events.causes import SCHEDULE_PREFIX
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import DueTime, FollowUpEnqueued, RunEnqueued, RunId, RunSucceeded
@@ -103,7 +104,7 @@ class _Origins:
             return of_group and replace(of_group, at=max(of_group.at, not_before))
         if run.run in self._parents:
             parent = self._state.active[self._parents[run.run]]
-            return due_times.after_success(self._state, parent) if parent.run in self._succeeded else parent.due_time
+            return after_success(self._state, parent) if parent.run in self._succeeded else parent.due_time
         if run.run in self._of_schedules:
             return self._of_schedule(self._of_schedules[run.run])
         if run.due_time is not None:  # that of the run which it repeats
@@ -121,6 +122,5 @@ class _Origins:
         return replace(known[-1], requested_at=self._at) if known else None
 
     def _of_schedule(self, event: ScheduleFired | ScheduleMadeUp) -> DueTime:
-        zone = self._state.schedules.by_id[event.schedule].plan_of(event.instant).time_zone
         is_requested = isinstance(event, ScheduleMadeUp) and not self._is_by_schedule
-        return DueTime(event.instant, zone, requested_at=self._at if is_requested else None)
+        return of_time(self._state.schedules.by_id[event.schedule], event.instant, self._at if is_requested else None)

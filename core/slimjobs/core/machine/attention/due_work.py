@@ -7,7 +7,7 @@ Take `report`, which has `DoneBy: "06:00"` and follows the scheduled `import`. I
     the report is queued or running           an unfinished run of `report`
     the report has failed, or was dropped     an entry of the failed runs of `report`
 
-A run of the job itself has the deadline with which it was accepted. All other work is judged by the present key.
+A run of the job itself keeps a deadline with which it was accepted. All other work is judged by the present key.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from slimjobs.core.decide.runs.due_times import deadline_of
+from slimjobs.core.decide.runs.owed_due_times import of_run, of_time
 from slimjobs.core.machine.stepping import StepBudget, remaining_schedules, still_in
 from slimjobs.eventlog.events.runs import DueTime, RunId
 from slimjobs.projections.definitions.chains import Link
@@ -93,9 +94,15 @@ def has_missing_work(state: State, job: str, *, due_before: int) -> bool:
 def has_deadline(state: State, run: RunId, now_ms: int) -> bool:
     """Whether this unfinished run is judged by its own deadline. A wrong clock may have set one years ahead."""
     found = _wanted_run(state, run)
-    if found is None or found.due.deadline is None or key_of(state, found.version.name) is None:
+    if found is None or found.due.at > now_ms or (done_by := key_of(state, found.version.name)) is None:
         return False
-    return found.due.at <= now_ms and found.due.deadline > (last_dismissal(state, found.version.name) or 0)
+    return _open_deadline(done_by, found.due, last_dismissal(state, found.version.name), is_own=True) is not None
+
+
+def _open_deadline(done_by: str, due: DueTime, dismissed_at: int | None, *, is_own: bool) -> int | None:
+    """Dismissing the job gives up the deadlines that have passed, also if the work waits in another job."""
+    deadline = (due.deadline if is_own else None) or deadline_of(done_by, due)
+    return None if deadline is None or deadline <= (dismissed_at or 0) else deadline
 
 
 def is_wanted(state: State, schedule: Schedule, unmet: Unmet) -> bool:
@@ -123,15 +130,16 @@ class _WantedRun(NamedTuple):
 def _wanted_run(state: State, run: RunId) -> _WantedRun | None:
     """None if the run has no due time, has ended or is being cancelled, or if another run has made it needless."""
     active = state.active.get(run)
-    if active is not None:
+    if active is not None and not active.is_cancelled:
         number = active.definition
-        due = None if active.is_cancelled else active.due_time
+        stored = active.due_time
     elif (packed := state.queued.get(run)) is not None:
         number = queued_numbers(packed).definition
-        due = unpack_queued(packed).due_time
+        stored = unpack_queued(packed).due_time
     else:
         return None
-    if due is None or is_needless(state, run):
+    due = of_run(state, run, stored)
+    if due is None or is_needless(state, run) or state.owed.is_settled(run):
         return None
     return _WantedRun(state.versions[number], due)
 
@@ -143,7 +151,7 @@ class _Search:
         self._done_by = done_by
         self._budget = budget
         self._sources = dict.fromkeys(sources_of(state, job))
-        self._dismissed_at = last_dismissal(state, job) or 0
+        self._dismissed_at = last_dismissal(state, job)
         self._repairs: dict[RunId, int] = {}
         """The unfinished runs that do missing work which was found, each with the latest due time of that work."""
 
@@ -153,12 +161,9 @@ class _Search:
             yield from self._scheduled_times(source)
             yield from self._other_runs(source)
 
-    def _work(self, source: str, due: DueTime, deadline: int | None = None) -> DueWork | None:
-        """Dismissing the job gives up the deadlines that have passed, also if the work waits in another job."""
-        deadline = deadline or deadline_of(self._done_by, due)
-        if deadline is None or deadline <= self._dismissed_at:
-            return None
-        return DueWork(self._job, source, due, deadline)
+    def _work(self, source: str, due: DueTime, *, is_own: bool = False) -> DueWork | None:
+        deadline = _open_deadline(self._done_by, due, self._dismissed_at, is_own=is_own)
+        return None if deadline is None else DueWork(self._job, source, due, deadline)
 
     def _leads_to_job(self, version: Version | None, due: DueTime, *, has_items: bool, has_failed: bool) -> bool:
         """Once a group has its items, they stand for their jobs. It then counts for such a job only if that failed."""
@@ -222,7 +227,7 @@ class _Search:
                 work = self._unmet_time(source, schedule, owed, time, requests.get(time.instant))
                 is_named = time.is_named
             else:
-                work = None if time.is_settled else self._unfinished_run(source, time.run)
+                work = self._unfinished_run(source, time.run)
                 is_named = time.claim == Claim.NAMED
             if work is not None and _is_separate(self._state, schedule, is_named):
                 yield work._replace(schedule=schedule)
@@ -242,7 +247,7 @@ class _Search:
         else:
             pending = owed.pending_from(unmet.instant)
             repair = owed.by_hand if pending is None else pending.run
-        due = due_times.of_time(schedule, unmet.first_time, requested_at)
+        due = of_time(schedule, unmet.first_time, requested_at)
         work = self._missing_work(source, due, repair, has_run=unmet.run is not None)
         return work and work._replace(unmet=unmet, pieces=owed.unlisted_total if is_unlisted else 1)
 
@@ -274,10 +279,5 @@ class _Search:
         has_failed = group is not None and group.progress.failed > 0
         if not self._leads_to_job(found.version, found.due, has_items=True, has_failed=has_failed):
             return None
-        if source != self._job:
-            work = self._work(source, found.due)
-        elif found.due.deadline is not None:
-            work = self._work(source, found.due, found.due.deadline)
-        else:
-            return None
+        work = self._work(source, found.due, is_own=source == self._job)
         return work and work._replace(run=run, pieces=int(run not in self._repairs))

@@ -681,7 +681,7 @@ class State:
     - `intended`: for each job, when each kind of its notices was last marked as intended (see `work.intended`)
     - `outages`: the latest is last
     - `failed_runs`: by definition (see `work.failed_runs`); `given_up`: by a fault's key (see `work.given_up`)
-    - `failed_due_times`, `failed_items_due`: when failed work was due, by job (see `work.due_times`)
+    - `failed_due_times`, `failed_items`: for the deadlines of failed work (see `work.due_times`, `work.failed_items`)
     - `overtaken`: the unfinished runs whose work a success has done, or may have (see `work.overtaken_folds`)
     - `work_indexes`: a cache of the work of unfinished runs (see `work.work_index`)
     - `failed_names`: the digest of each name that has failed under `Default` (see `work.failed_names`)
@@ -758,7 +758,7 @@ class State:
         self.owed = OwedTable()
         self.failed_runs: dict[str, FailedRuns] = {}
         self.failed_due_times: dict[str, dict[bytes, tuple[DueTime, ...]]] = {}
-        self.failed_items_due: dict[str, int] = {}
+        self.failed_items: dict[str, bytes] = {}
         self.overtaken: dict[RunId, Overtaken] = {}
         self.work_indexes = WorkIndexes()
         self.failed_names: dict[str, bytes] = {}

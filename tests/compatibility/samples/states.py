@@ -583,13 +583,14 @@ SMALL_LOGS = {
     "due-times": [
         *FOUNDING,
         [LevelRaised(12), DefinitionDeclared(3, "all", Source.CONFIGURATION, Definition(group_of=("fib",)))],
-        [RunEnqueued(run(1), "fib", 2, OVERRIDES, due_time=DUE), RunAdmitted(run(1)), RunFailed(run(1), "Error")],
+        [DefinitionDeclared(4, "fib", Source.CONFIGURATION, Definition(done_by="2s"))],
+        [RunEnqueued(run(1), "fib", 4, OVERRIDES, due_time=DUE), RunAdmitted(run(1)), RunFailed(run(1), "Error")],
         [RunEnqueued(run(2), "all", 3, due_time=DUE), GroupEnqueued(run(2), 1)],
-        [RunEnqueued(run(3), "fib", 2, group=run(2), due_time=DUE), RunAdmitted(run(2)), RunAdmitted(run(3))],
-        [RunFailed(run(3), "Error"), RunEnqueued(run(4), "fib", 2, due_time=DUE)],
+        [RunEnqueued(run(3), "fib", 4, group=run(2), due_time=DUE), RunAdmitted(run(2)), RunAdmitted(run(3))],
+        [RunFailed(run(3), "Error"), RunEnqueued(run(4), "fib", 4, due_time=DUE)],
         [ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],
         [
-            RunEnqueued(run(5), "fib", 2, scheduled_at=1000, due_time=DUE),
+            RunEnqueued(run(5), "fib", 4, scheduled_at=1000, due_time=DUE),
             ScheduleMadeUp(schedule(1), 1000, run(5), "fib"),
         ],
         [RunAdmitted(run(5)), RunFailed(run(5), "Error")],

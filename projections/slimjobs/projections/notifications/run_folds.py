@@ -22,7 +22,7 @@ from slimjobs.projections.notifications.parameters import aliases_to_send, value
 from slimjobs.projections.notifications.tables import MAX_REASON_LENGTH, Notification, RunEnding
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import due_times, failed_run_folds, given_up_folds
+from slimjobs.projections.work import failed_run_folds, given_up_folds
 from slimjobs.projections.work.failed_runs import LIST_LEVEL, ONCE_LEVEL
 from slimjobs.projections.work.queries import has_failed_schedule
 lazy from slimjobs.projections.work.missing import has_missing_work
@@ -209,7 +209,6 @@ def count_failure(state: State, run: Run, failure: RunFailure) -> None:
 def _join_list(state: State, run: Run, failure: RunFailure) -> bool:
     """Returns whether the failure's work is missing, and may raise a fault. The owed times have recorded it already."""
     if run.group is not None:
-        due_times.note_failed_item(state, run)
         return False  # the group stands for its items
     if run.run in state.abandoned_runs:
         name = state.versions[run.definition].name

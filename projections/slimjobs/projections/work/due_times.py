@@ -21,8 +21,8 @@ from msgspec.structs import replace
 
 from slimjobs.eventlog.events.runs import DueTime
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.state import Run, State
-from slimjobs.projections.topic import SnapshotTable, mapping_table
+from slimjobs.projections.state import State
+from slimjobs.projections.topic import SnapshotTable
 from slimjobs.projections.work.failed_runs import Failed
 from slimjobs.projections.work.owed import Owed
 
@@ -56,12 +56,6 @@ def of_entry(state: State, name: str, entry: Failed) -> tuple[DueTime, ...]:
     return state.failed_due_times.get(name, {}).get(entry.work, ())
 
 
-def note_failed_item(state: State, item: Run) -> None:
-    """A failed group is listed for its items, but its entry does not tell which of its jobs has failed."""
-    if item.due_time is not None:
-        state.failed_items_due[item.job] = max(item.due_time.at, state.failed_items_due.get(item.job, 0))
-
-
 def _save(state: State) -> Iterator[_Row]:
     for name, by_work in sorted(state.failed_due_times.items()):
         yield from ((name, work, by_work[work]) for work in sorted(by_work))
@@ -72,10 +66,7 @@ def _restore(state: State, row: _Row) -> None:
     state.failed_due_times.setdefault(name, {})[work] = due_times
 
 
-TABLES: Final = (
-    SnapshotTable(82, tuple[str, bytes, tuple[DueTime, ...]], _save, _restore),
-    mapping_table(83, tuple[str, int], lambda state: state.failed_items_due),
-)
+TABLE: Final = SnapshotTable(82, tuple[str, bytes, tuple[DueTime, ...]], _save, _restore)
 
 
 # Scheduled times ----------------------------------------------------------------------------------------------------

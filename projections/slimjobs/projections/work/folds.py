@@ -164,7 +164,8 @@ TOPIC: Final = Topic(
         intended.TABLE,
         abandoned_runs.TABLE,
         outage_folds.TABLE,
-        *due_times.TABLES,
+        due_times.TABLE,
+        mapping_table(83, tuple[str, bytes], lambda state: state.failed_items),
         mapping_table(58, tuple[str, RemovedTimes], lambda state: state.removed_times),
         SnapshotTable(
             59, RunId, lambda state: state.dismissed_runs, lambda state, run: state.dismissed_runs.setdefault(run)

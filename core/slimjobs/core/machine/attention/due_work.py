@@ -24,7 +24,7 @@ from slimjobs.eventlog.events.runs import DueTime, RunId
 from slimjobs.projections.definitions.chains import Link
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, queued_numbers, unpack_queued
-from slimjobs.projections.work import due_times, unfinished_work
+from slimjobs.projections.work import due_times, failed_items, unfinished_work
 from slimjobs.projections.work.catch_up import is_each_time_work
 from slimjobs.projections.work.dismissal_folds import last_dismissal
 from slimjobs.projections.work.failed_runs import Failed, FailedRuns
@@ -125,6 +125,7 @@ def is_needless(state: State, run: RunId) -> bool:
 class _WantedRun(NamedTuple):
     version: Version
     due: DueTime
+    group: RunId | None
 
 
 def _wanted_run(state: State, run: RunId) -> _WantedRun | None:
@@ -133,15 +134,18 @@ def _wanted_run(state: State, run: RunId) -> _WantedRun | None:
     if active is not None and not active.is_cancelled:
         number = active.definition
         stored = active.due_time
+        group = active.group
     elif (packed := state.queued.get(run)) is not None:
         number = queued_numbers(packed).definition
-        stored = unpack_queued(packed).due_time
+        queued = unpack_queued(packed)
+        stored = queued.due_time
+        group = queued.group
     else:
         return None
     due = of_run(state, run, stored)
     if due is None or is_needless(state, run) or state.owed.is_settled(run):
         return None
-    return _WantedRun(state.versions[number], due)
+    return _WantedRun(state.versions[number], due, group)
 
 
 class _Search:
@@ -156,7 +160,8 @@ class _Search:
         """The unfinished runs that do missing work which was found, each with the latest due time of that work."""
 
     def all_work(self) -> Iterator[DueWork | None]:
-        for source in self._sources:
+        """Groups come first, so that the items of a retry are known to be a repair."""
+        for source in sorted(self._sources, key=lambda each: not self._state.chains().children(each, Link.GROUP_OF)):
             yield from self._failed_runs(source)
             yield from self._scheduled_times(source)
             yield from self._other_runs(source)
@@ -165,17 +170,15 @@ class _Search:
         deadline = _open_deadline(self._done_by, due, self._dismissed_at, is_own=is_own)
         return None if deadline is None else DueWork(self._job, source, due, deadline)
 
-    def _leads_to_job(self, version: Version | None, due: DueTime, *, has_items: bool, has_failed: bool) -> bool:
-        """Once a group has its items, they stand for their jobs. It then counts for such a job only if that failed."""
+    def _leads_to_job(self, version: Version | None, run: RunId | None) -> bool:
+        """Once a group has a `run`, its items stand for their jobs. It then counts only for those that have failed."""
         if version is None:
             return False
         definition = version.definition
         if version.name == self._job or any(each in self._sources for each in definition.on_success):
             return True
-        item_jobs = [each for each in definition.group_of if each in self._sources]
-        if not has_items:
-            return bool(item_jobs)
-        return has_failed and any(self._state.failed_items_due.get(each, 0) >= due.at for each in item_jobs)
+        item_jobs = (each for each in definition.group_of if each in self._sources)
+        return any(run is None or failed_items.has_failed(self._state, version.name, run, each) for each in item_jobs)
 
     def _failed_runs(self, source: str) -> Iterator[DueWork | None]:
         state = self._state
@@ -188,16 +191,16 @@ class _Search:
             repair = unfinished.of(source).of(entry).doing
             pieces = 1
             for due in due_times.of_entry(state, source, entry):
-                work = self._missing_work(source, due, repair, has_run=not entry.is_dropped)
+                work = self._missing_work(source, due, repair, None if entry.is_dropped else entry.run)
                 if work is not None:
                     yield work._replace(entry=entry, pieces=pieces)
                     pieces = 0
             yield from self._budget.spend(VISITS_PER_ENTRY)
 
-    def _missing_work(self, source: str, due: DueTime, repair: RunId | None, *, has_run: bool) -> DueWork | None:
+    def _missing_work(self, source: str, due: DueTime, repair: RunId | None, last_run: RunId | None) -> DueWork | None:
         work = self._work(source, due)
         version = self._state.definition_for(source)
-        if work is None or not self._leads_to_job(version, due, has_items=has_run, has_failed=True):
+        if work is None or not self._leads_to_job(version, last_run):
             return None
         if repair is None or not is_unfinished(self._state, repair):
             return work
@@ -248,7 +251,7 @@ class _Search:
             pending = owed.pending_from(unmet.instant)
             repair = owed.by_hand if pending is None else pending.run
         due = of_time(schedule, unmet.first_time, requested_at)
-        work = self._missing_work(source, due, repair, has_run=unmet.run is not None)
+        work = self._missing_work(source, due, repair, unmet.run)
         return work and work._replace(unmet=unmet, pieces=owed.unlisted_total if is_unlisted else 1)
 
     def _other_runs(self, source: str) -> Iterator[DueWork | None]:
@@ -273,11 +276,10 @@ class _Search:
 
     def _unfinished_run(self, source: str, run: RunId) -> DueWork | None:
         found = _wanted_run(self._state, run)
-        if found is None or found.due.at <= self._repairs.get(run, 0):
+        if found is None or not self._leads_to_job(found.version, run):
             return None
-        group = self._state.groups.get(run)
-        has_failed = group is not None and group.progress.failed > 0
-        if not self._leads_to_job(found.version, found.due, has_items=True, has_failed=has_failed):
+        repaired = self._repairs.get(run) or self._repairs.get(found.group or run)
+        if repaired is not None and found.due.at <= repaired:
             return None
         work = self._work(source, found.due, is_own=source == self._job)
-        return work and work._replace(run=run, pieces=int(run not in self._repairs))
+        return work and work._replace(run=run, pieces=int(repaired is None))

@@ -44,7 +44,7 @@ def encode_state(state: State) -> bytes:
     for table in (state.undone, state.failed_runs, state.failed_names, state.given_up, state.unlisted, state.overtaken):
         table.clear()
     state.failed_due_times.clear()
-    state.failed_items_due.clear()
+    state.failed_items.clear()
     if state.level >= LIST_LEVEL:
         _clear_work(state)
     return b"".join(snapshot_frames(state))

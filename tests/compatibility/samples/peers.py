@@ -711,6 +711,7 @@ VIEWS = {
     "BackupView": BackupView(
         backup=BACKUP, expected=EXPECTED, restored=BackupRestored(cluster="c0", index=40, schedules=3)
     ),
+    "BackupView/copy": BackupView(backup=BACKUP, expected=None, restored=None, is_paused_copy=True),
     "BackupView/full": BackupView(backup=BACKUP, expected=None, restored=BackupRestored("c0", 40, 3, is_full=True)),
     "Measures": Gauges(
         definitions=(

@@ -72,6 +72,14 @@ def test_other_changes_of_pauses_do_not_resume_it():
     assert not world.machine.state.pools.is_paused_copy
 
 
+def test_pause_cannot_be_given_an_end():
+    world = copy_with_pending_notification()
+    refusal = world.request(PausePool(PoolPaused("all", world.now.wall_ms + 60_000)))
+    wait(world, 120)
+    assert not world.deliveries
+    assert "slimjobs pool resume all" in refusal.detail
+
+
 def test_receiving_job_gets_no_run():
     world = copy_with_pending_notification(WebhooksLoaded(frozenset({"ops"}), jobs={"ops": "page"}))
     wait(world, 60)

@@ -57,6 +57,8 @@ def test_copy_does_not_act_until_one_command_resumes_it(source, tmp_path, held):
         ops.requests.clear()
         ops.response = status(200)
 
+        schedules = tmp_path / "backups" / "schedule-jobs-backup.json"
+        settings |= {"SlimData__BackupDirectory": schedules.parent, "SlimData__BackupIntervalSeconds": 1}
         with node(copy, **settings) as staging:
             waiting = staging.trigger("tick")
             assert staging.request("POST", "/job-schedules/tick", {"Schedule": "* * * * *"}).status == 201
@@ -69,14 +71,15 @@ def test_copy_does_not_act_until_one_command_resumes_it(source, tmp_path, held):
             staging.settle()
             assert staging.row("tick", waiting)["Status"] == "Queued"
             assert (starts.read_text(), ops.requests) == ("", [])
+            assert not schedules.exists()  # it would replace the original's
 
             assert slimjobs("pool", "resume", "all", SLIMJOBS_URL=staging.url).returncode == 0
             staging.until_status("tick", waiting, "Succeeded")
             until(lambda: {broken, active} <= {each.json["data"].get("Id") for each in ops.requests}, "both are sent")
             until(lambda: "page" in starts.read_text(), "the receiving job runs")
             assert SAYS not in slimjobs("status", SLIMJOBS_URL=staging.url).stdout
-            if source != "snapshot":  # its own queue stays paused, since the original may have run it
-                assert staging.row("mail", queued)["Status"] == "Queued"
+            assert staging.row("mail", queued)["Status"] == "Queued"  # the original may have run it
+            until(schedules.exists, "the schedules are backed up")
 
 
 def test_it_is_refused_while_a_rollback_must_stay_possible(tmp_path):

@@ -38,7 +38,8 @@ class Piece:
     deadline: Bounds
     """After an edit of the key, each of its values may apply."""
     over_at: Bounds
-    is_given_up: bool
+    done_at: float
+    """A later success of its schedule can still do work that was given up."""
 
     def is_late(self, now):
         return self.deadline.upper <= now < self.over_at.lower
@@ -92,11 +93,11 @@ def pieces_of(world):
                 edited_at = [at for at, _ in edits if at < over_at]
                 deadlines = [work.deadline(value) for value in values[: len(edited_at) + 1]]
                 deadline = Bounds(min(deadlines), max(deadlines + edited_at))
-                yield Piece(job, work, deadline, Bounds(min(over_at, overtaken_at), over_at), over_at < done_at)
+                yield Piece(job, work, deadline, Bounds(min(over_at, overtaken_at), over_at), done_at)
 
 
-def count(pieces):
-    """Without `CatchUpSeconds`, all times of a schedule are one piece of work."""
+def least_count(pieces):
+    """Without `CatchUpSeconds`, all times of a schedule may count as one."""
     return len({each.work if each.job.catches_up else each.work.name for each in pieces})
 
 
@@ -113,7 +114,7 @@ def wrong_looks(pieces, looks):
             yield "work that is on time is a fault", now, faults
         elif len(faults) > 1:
             yield "late twice", now, faults
-        elif faults and not count(late) <= faults[0].get("Late", 0) <= count(allowed):
+        elif faults and not least_count(late) <= faults[0].get("Late", 0) <= len(allowed):
             yield "wrong count", now, f"{faults}; late are {list(map(str, allowed))}"
 
 
@@ -147,5 +148,5 @@ def _wrong_end(pieces, began_at, at, entry):
     for piece in was_late:
         if piece.is_late(at):
             yield "the fault ends while work is late", at, piece
-        elif piece.is_given_up and entry["Outcome"] == "Resolved":
+        elif piece.over_at.upper <= at < piece.done_at and entry["Outcome"] == "Resolved":
             yield "work that was given up is resolved", at, piece

@@ -9,6 +9,7 @@ from tests.simulation.months.judge import Judge
 from tests.simulation.months.ledger import runs_of
 from tests.simulation.months.recipient import Recipient
 from tests.simulation.months.stories import BUSY_DAYS
+from tests.simulation.months.teams import wrong_hearing
 from tests.simulation.months.verdicts import MISSING_KINDS, Fault
 
 VIEWERS = ("admin", "reader")
@@ -81,6 +82,12 @@ class Inspector:
         late = [each.job for each in entries if each.kind == "WorkLate"]
         if len(late) > len(set(late)):
             self._violation(job, "late twice", detail)
+
+    def compare_teams(self):
+        """After the last story."""
+        world = self.world
+        for name, rule, at, detail in wrong_hearing(world.simulation.notifications, world.job_facts(), world.facts):
+            self.violations.setdefault((name, rule), f"{text(at)} {name}: {rule}: {detail}")
 
     # Repairs --------------------------------------------------------------------------------------------------------
 

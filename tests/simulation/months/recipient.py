@@ -13,6 +13,7 @@ from tests.simulation.months.judge import Judge
 from tests.simulation.months.ledger import runs_of
 from tests.simulation.months.outcomes import wrong_outcome
 from tests.simulation.months.silences import due_stops, may_have_notice, silence
+from tests.simulation.months.teams import EVERYTHING, TEAMS, entries_of
 from tests.simulation.months.verdicts import MISSING_KINDS, SLACK, Fault
 
 DELAY = 18 * MINUTE
@@ -72,7 +73,8 @@ class Recipient:
         self._jobs |= {name: job for job in world.facts.jobs for name in job.names}
         if world.now > self._read_at:
             self._read_at = world.now
-            if new := world.simulation.notifications[len(self.receiver.payloads) :]:
+            messages = [each for each in world.simulation.notifications if each.webhook == EVERYTHING]
+            if new := messages[len(self.receiver.payloads) :]:
                 attempts = world.simulation.attempts
                 for each in new:
                     self._receive(each.body, runs_of(attempts, until=time_of(each.body)))
@@ -87,7 +89,7 @@ class Recipient:
             self.counts["doubled"] += 1
         elif any(self._has_first_failure(each, runs, at) for each in data["Ongoing"]):
             self.counts["after a quiet day"] += 1
-        elif self._only_repeats(data, at):
+        elif self._only_repeats(data, at) and not self._is_daily_of_a_team(at):
             self._violation(None, "early reminder", described(payload))
         checks = {"Began": self._check_beginning, "Ended": self._check_end, "Notices": self._check_notice}
         for name in LISTS:
@@ -124,6 +126,15 @@ class Recipient:
         if last_daily and not {each["Key"] for each in data["Notices"]} <= _repeated_keys(last_daily):
             return False  # a notice that has returned is new
         return any(_repeated_keys(data) <= _repeated_keys(each) for each in recent)
+
+    def _is_daily_of_a_team(self, at):
+        """All webhooks get the regular daily message together, also those that have had an early one."""
+        for team in TEAMS:
+            entries = entries_of(self.world.simulation.notifications, team)
+            times = {each.at for each in entries if each.list == "Ongoing" and at - DAY + SLACK < each.at <= at}
+            if times == {at}:
+                return True
+        return False
 
     def _has_doubled(self, entry, runs, at):
         """Whether failures have doubled since the last entry with this key, and the attempts bear that out."""

@@ -4,7 +4,8 @@ Each seed plays over 40 overlapping `stories` on the users' simulation: healthy 
 or four months. The `judge` sees only the configuration, the callers' actions and the attempts, and shares no code with
 the service. It says whether a job must, may or must not have a fault. The `inspector` compares that with
 `/attention`, and repairs with `retry --missing`. `tests.simulation.company` judges which work is listed.
-The `recipient` reads a webhook with `Faults`. None of them reads a sentence of the service.
+The `recipient` reads a webhook with `Faults`, and `teams` compares those of three teams with it.
+None of them reads a sentence of the service.
 
 - Missing work is named daily. So is stopped work, from its own or its blocker's usual time on (`silences`).
 - "Resolved" and "Closed" agree with the attempts (`outcomes`).
@@ -26,6 +27,7 @@ import sys
 from tests.simulation.months.facts import DAY
 from tests.simulation.months.inspector import Inspector
 from tests.simulation.months.stories import all_stories, start_of, stories_of
+from tests.simulation.months.teams import WEBHOOKS
 from tests.simulation.months.urgency import CASES, played
 from tests.simulation.months.verdicts import Fault
 from tests.simulation.months.world import World
@@ -36,11 +38,12 @@ MAX_FLAKY_MESSAGES = 4
 
 def inspected(seed, only=None):
     """The inspector, after all stories of the seed have ended."""
-    world = World(seed, start_of(seed))
+    world = World(seed, start_of(seed), WEBHOOKS)
     with world.simulation:
         inspector = Inspector(world, seed)
         world.play(stories_of(seed, world, inspector.repair, only), [inspector.watch()], inspector.recipient.read)
         inspector.recipient.finish()
+        inspector.compare_teams()
     return inspector
 
 

@@ -8,6 +8,7 @@ from random import Random
 from typing import NamedTuple
 
 from tests.simulation.months.facts import DAY, HOUR, MINUTE, Job, Schedule, next_time
+from tests.simulation.months.teams import TEAMS
 from tests.simulation.months.world import FOR_EVER
 
 YEAR_2030 = 1_893_456_000
@@ -48,8 +49,10 @@ def all_stories():
     return [outages, *HEALTHY, *MISHAPS, fails_one_in_twenty]
 
 
-def job_name(story):
-    return story.__name__.replace("_", "-")
+def job_name(story, suffix=""):
+    """It begins with a team's name. The jobs of one story may belong to different teams."""
+    name = story.__name__.replace("_", "-") + suffix
+    return f"{Random(name).choice(TEAMS)}-{name}"
 
 
 def start_of(seed):
@@ -60,7 +63,7 @@ def stories_of(seed, world, repair, only=None):
     """`repair(job)` is a story in which an operator looks after a job whose cause is gone."""
 
     def start(function):
-        author = Author(Random(f"{seed} {function.__name__}"), job_name(function), world, repair)
+        author = Author(Random(f"{seed} {function.__name__}"), function, world, repair)
         yield 0 if function is fails_one_in_twenty else author.days(0, BUSY_DAYS - 10)
         yield from function(author, world)
         if author.jobs:
@@ -74,8 +77,9 @@ def stories_of(seed, world, repair, only=None):
 class Author:
     """Draws the parts of one story. Its jobs are named after it, with an optional suffix."""
 
-    def __init__(self, random, name, world, repair):
-        self.random, self.name, self.jobs = random, name, []
+    def __init__(self, random, story, world, repair):
+        self.random, self.name, self.jobs = random, job_name(story), []
+        self._story = story
         self._world, self._repair = world, repair
 
     def choose(self, *options):
@@ -108,7 +112,7 @@ class Author:
         return self.choose({}, requeue, deadline, {"NumberParallelJob": 2}, {"ExpectSuccessSeconds": 9 * DAY})
 
     def job(self, *schedules, suffix="", takes=SHORT, **keys):
-        return self._add(Job(self.name + suffix, self.keys(**keys), list(schedules)), takes)
+        return self._add(Job(job_name(self._story, suffix), self.keys(**keys), list(schedules)), takes)
 
     def group(self, size, *schedules, takes=SHORT, **keys):
         keys = self.keys(**keys)
@@ -203,8 +207,8 @@ def full_backup(author, world):
 @healthy
 def waits_for_long_runs(author, world):
     """A nightly job shares a pool with a weekly one that takes over a day."""
-    slow = author.job(author.schedule(WEEKLY), suffix="-slow", takes=20 * HOUR, Image="work", Pool=author.name)
-    author.job(author.schedule(NIGHTLY, author.choose("Allow", "Forbid")), takes=(HOUR, 3 * HOUR), Pool=author.name)
+    slow = author.job(author.schedule(WEEKLY), suffix="-slow", takes=20 * HOUR, Image="work", Pool="archive")
+    author.job(author.schedule(NIGHTLY, author.choose("Allow", "Forbid")), takes=(HOUR, 3 * HOUR), Pool="archive")
     yield author.until_due(slow.schedules[0], DAY)
     world.behave(slow, (30 * HOUR, 40 * HOUR))
     yield 16 * DAY
@@ -409,8 +413,8 @@ def hang_is_only_cancelled(author, world):
 
 @mishap
 def hang_holds_pool(author, world):
-    holder = author.job(*author.choose([], [author.schedule(NIGHTLY, "Forbid")]), suffix="-holder", Pool=author.name)
-    victim = author.job(author.schedule(NIGHTLY), Pool=author.name)
+    holder = author.job(*author.choose([], [author.schedule(NIGHTLY, "Forbid")]), suffix="-holder", Pool="warehouse")
+    victim = author.job(author.schedule(NIGHTLY), Pool="warehouse")
     yield author.days(1, 2)
     world.behave(holder, FOR_EVER, once=True)
     if not holder.schedules:

@@ -6,7 +6,6 @@ does, and of nothing else but `WorkHeldUp`: its follow-up waits for a job of ano
 A list names at most ten faults. So what a list that was cut may have held is not demanded.
 """
 
-import re
 from collections import defaultdict
 from itertools import pairwise
 from math import inf
@@ -112,11 +111,10 @@ def _wrong_ids(channel, facts):
 
 
 def _wrong_messages(team, other_jobs):
-    other_job = re.compile("|".join(map(re.escape, sorted(other_jobs))))
     for message in team.messages:
         data, at = message.body["data"], time_of(message.body)
-        if found := other_job.search(message.content.decode()):
-            yield "it gets the name of another team's job", at, f"{found[0]} in {data}"
+        if found := sorted(each for each in other_jobs if each.encode() in message.content):
+            yield "it gets the name of another team's job", at, f"{found} in {data}"
         if not any(data[name] for name in LISTS):
             yield "empty message", at, described(message.body)
         # `OngoingCount` includes faults that have returned, and are held back.
@@ -165,7 +163,9 @@ def _wrong_outages(team, everything, own, facts):
         )
         if is_sent and not is_heard and any(outage.start < each < outage.end - 3 * HOUR for each in times):
             yield "it does not hear of an outage", outage.end, outage
-        if is_heard and not any(outage.start <= each <= until for each in times):
+        # A restart can delay the notice of the outage before it.
+        since = min(each.start for each in facts.outages if facts.after_outages(each.end, LAG) >= outage.end)
+        if is_heard and not any(since <= each <= until for each in times):
             yield "it hears of an outage that has skipped none of its times", outage.end, outage
 
 

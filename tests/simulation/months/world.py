@@ -14,24 +14,35 @@ from tests.simulation.months.facts import DAY, Facts, Job, Span, text
 from tests.simulation.months.judge import Judge
 from tests.simulation.months.ledger import runs_of, work_of
 from tests.simulation.months.player import Player
+from tests.simulation.months.teams import EVERYTHING, WEBHOOKS, JobFacts
 
 GAUGE = re.compile(r'\nslimfaas_jobs_missing_times{definition="(.+)"} (.+)')
 FOR_EVER = 1000 * DAY
 TOKENS = {"admin": "admin", "operator": "operate", "reader": "read"}
-WEBHOOKS = {"ops": {"Url": "http://127.0.0.1/unused", "Faults": True}}
 
 
 class World(Player):
-    def __init__(self, seed, start):
+    def __init__(self, seed, start, webhooks=(EVERYTHING,)):
         settings = {"SlimFaas__TrustedNetworks": "none"}
         super().__init__(Simulation({}, start=text(start), seed=seed, tokens=TOKENS, settings=settings), start)
         self.clients = {name: Client(self.simulation.url, token=each) for name, each in self.simulation.tokens.items()}
         self.clients["stranger"] = Client(self.simulation.url, token="")
         self.facts = Facts()
+        self._webhooks = {name: WEBHOOKS[name] for name in webhooks}
+        self._all_jobs = []
         self._outcomes, self._next_outcomes, self._numbers = {}, {}, count()
 
     def judge(self, job):
         return Judge(self.facts, job, runs_of(self.simulation.attempts), self.now)
+
+    def job_facts(self):
+        """Also of the jobs that were removed."""
+
+        def facts(job):
+            times = [time for each in job.schedules for time in each.times(min(self.now, job.removed_at))]
+            return JobFacts(job.keys.get("Pool"), set(), times)
+
+        return {each.name: facts(each) for job in self._all_jobs for each in (job, *job.members)}
 
     # The configuration ----------------------------------------------------------------------------------------------
 
@@ -42,6 +53,7 @@ class World(Player):
                 schedule.since = self.now
             self.note(job, f"added: {job.keys} {[each.declaration() for each in job.schedules]}")
         self.facts.jobs += jobs
+        self._all_jobs += jobs
         self.reload()
         for program in (each for job in jobs for each in job.programs):
             self.simulation.job(program.name, behaviour=self._outcome)
@@ -88,7 +100,7 @@ class World(Player):
             "Configurations": {each.name: each.keys for job in jobs for each in (job, *job.members)},
             "Schedules": {name: each for name, each in declared.items() if each},
             "Pools": {pool: {"Slots": 1} for job in jobs for pool in sorted(job.pools)},
-            "Webhooks": WEBHOOKS,
+            "Webhooks": self._webhooks,
         }
         self.simulation.reload(configuration)
 

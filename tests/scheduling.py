@@ -14,9 +14,10 @@ ONE_AT_A_TIME = (
     "e2e/test_memory_with_dense_bodies.py",
     "e2e/test_memory_with_groups.py",
     "e2e/test_large_configuration.py",
+    "e2e/test_deadline_under_load.py",
     "e2e/memory_search/*",
 )
-"""Each keeps three nodes and a control plane busy. One worker runs them all, beside tests that mostly wait."""
+"""Each keeps three nodes busy, most with a control plane. One worker runs them all, beside tests that mostly wait."""
 
 FIRST = (
     *ONE_AT_A_TIME,

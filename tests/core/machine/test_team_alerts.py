@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.attention import findings
-from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed
+from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueuePaused, QueueResumed
 from slimjobs.projections.work import outage_folds
 from tests.core.machine.support.alert_scene import OUTAGE, AlertScene, counts, entries, failures, of, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
@@ -147,6 +147,28 @@ def test_paused_pool_goes_to_the_teams_that_use_it():
     received += scene.wait(5 * MINUTE)
     pool = [("PoolPaused", None)]
     assert summaries(of("billing", received)) == [{"Began": pool}, {"Ended": pool}]
+    assert of("data", received) == []
+
+
+@pytest.mark.parametrize(
+    ("pause", "resume", "fault"),
+    [
+        (commands.PausePool(PoolPaused("db")), commands.PausePool(PoolResumed("db")), ("PoolPaused", None)),
+        (
+            commands.RestrictQueue(QueuePaused("default")),
+            commands.RestrictQueue(QueueResumed("default")),
+            ("QueuePaused", "default"),
+        ),
+    ],
+)
+def test_pause_goes_to_the_teams_whose_runs_wait_for_default(pause, resume, fault):
+    scene = company(jobs={"default": POOLED}, pools=[("db", 1)])
+    scene.send(pause)
+    scene.trigger(job="billing-a")
+    received = scene.wait(2 * HOUR)
+    scene.send(resume)
+    received += scene.wait(5 * MINUTE)
+    assert summaries(of("billing", received)) == [{"Began": [fault]}, {"Ended": [fault]}]
     assert of("data", received) == []
 
 

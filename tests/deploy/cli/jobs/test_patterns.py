@@ -137,6 +137,19 @@ def test_pattern_selects_among_the_names_that_default_runs():
         assert list(json.loads(command(company, "status till-* --json", 1).stdout)["Jobs"]) == ["till-1"]
 
 
+@pytest.mark.parametrize("pause", ["queue pause default", "pool pause db", "pool pause all"])
+def test_pause_concerns_the_names_whose_runs_wait_for_default(pause):
+    configuration = {"Configurations": {"Default": {**STEP, "Pool": "db"}}, "Pools": {"db": {"Slots": 1}}}
+    with Simulation(configuration, tokens={"ops": "admin", "shop": "read shop-*"}) as company:
+        company.client.trigger("till-1")
+        company.advance(600)
+        command(company, pause)
+        company.client.trigger("shop-1")
+        assert "paused" in command(company, "status shop-*", 1).stdout
+        assert "paused" in command(company, "status", 1, token="shop").stdout
+        command(company, "status till-*")
+
+
 def test_only_the_history_accepts_a_pattern_whose_jobs_are_gone(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     job = {"Command": ["true"], "TtlSecondsAfterFinished": 0}

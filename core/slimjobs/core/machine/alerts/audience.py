@@ -17,12 +17,13 @@ from typing import NamedTuple
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.problems import alert_subject
 from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting, fault_key
+from slimjobs.core.machine.attention.undefined_names import RESTRICTIONS_OF_QUEUE, waits_for_restricted_default
 from slimjobs.core.machine.inputs import WebhooksLoaded
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.faults import ReportedFault
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, Grant, Rights, Role
-from slimjobs.projections.state import State
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
 lazy from slimjobs.core.machine.alerts.loops import RelayFaults
 
 
@@ -45,6 +46,7 @@ class Audience:
         self._known = state.faults.webhooks
         self._relay_faults = () if loaded.jobs.keys().isdisjoint(loaded.faults) else RelayFaults(state, loaded)
         self._pools: dict[str, set[str]] = {}
+        self._waiting_for_default: set[str] = set()
         self._tuples: dict[tuple[str, ...], tuple[str, ...]] = {}
         self.subscribers = {
             name: Subscriber(name, _viewer(loaded.fault_patterns.get(name)), lines, loaded.jobs.get(name, ""))
@@ -57,9 +59,11 @@ class Audience:
         return 1 + len(self.subscribers) // 2
 
     def prepare(self, budget: StepBudget) -> Steps[None]:
-        """Does in steps what would make the first call of `of` for a paused pool long."""
-        for subscriber in self.subscribers.values() if self._state.pools.pauses else ():
-            if not subscriber.viewer.is_admin:
+        """Does in steps what would make the first call of `of` for a pause long."""
+        for subscriber in self.subscribers.values():
+            if (yield from waits_for_restricted_default(self._state, subscriber.viewer, budget)):
+                self._waiting_for_default.add(subscriber.name)
+            if self._state.pools.pauses and not subscriber.viewer.is_admin:
                 self._pools_of(subscriber)
                 yield from budget.spend(len(self._state.queues))
 
@@ -92,7 +96,10 @@ class Audience:
             return fault.is_for(viewer)
         if isinstance(fault, ReportedFault) and fault.kind == AttentionKind.WORK_HELD_UP:
             return subscriber.name in (fault.heard_by or ()) and viewer.covers(fault.job)
-        if fault.job or viewer.is_admin:
+        if fault.job == DEFAULT_DEFINITION and fault.kind in RESTRICTIONS_OF_QUEUE:
+            if viewer.covers(fault.job) or subscriber.name in self._waiting_for_default:
+                return True
+        elif fault.job or viewer.is_admin:
             return viewer.covers(fault.job)
         if fault.kind == AttentionKind.POOL_PAUSED and fault.key.partition("/")[2] in self._pools_of(subscriber):
             return True
@@ -112,7 +119,9 @@ class Audience:
         if subscriber.name not in self._pools:
             state = self._state
             queues = (each for each in state.queues.values() if each.name in state.current or each.has_unfinished_runs)
-            own = (each for each in queues if subscriber.viewer.covers(each.name))
+            own = [each for each in queues if subscriber.viewer.covers(each.name)]
+            if subscriber.name in self._waiting_for_default:
+                own.append(state.queues[DEFAULT_DEFINITION])
             self._pools[subscriber.name] = {pool for queue in own for pool in queue.pools}
         return self._pools[subscriber.name]
 

@@ -14,7 +14,7 @@ from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
-from slimjobs.projections.views import PoolStatus, Restriction, RunStatus
+from slimjobs.projections.views import Restriction, RunStatus
 
 
 def job_entries(
@@ -41,21 +41,21 @@ def job_entries(
     return entries
 
 
-def pool_entries(state: State, pools: Iterable[PoolStatus], viewer: Rights) -> Iterator[AttentionEntry]:
+def pool_entries(state: State, pools: Iterable[str], viewer: Rights) -> Iterator[AttentionEntry]:
     """An entry for each of these pools that is paused."""
     for pool in pools:
-        if pool.pause is not None:
-            text = f"The pool '{pool.name}' is {_restriction_text(pool.pause, viewer)}"
-            remedy = f"slimjobs pool resume {pool.name}"
-            if pool.name == POOL_OF_ALL and state.pools.is_paused_copy:
+        if (pause := state.pools.pauses.get(pool)) is not None:
+            text = f"The pool '{pool}' is {_restriction_text(pause, viewer)}"
+            remedy = f"slimjobs pool resume {pool}"
+            if pool == POOL_OF_ALL and state.pools.is_paused_copy:
                 text += f". No run starts and no notification is sent. To resume both: {remedy}"
             yield AttentionEntry(
                 AttentionKind.POOL_PAUSED,
                 AttentionSeverity.FAULT,
                 text,
                 remedy,
-                subject=pool.name,
-                at=pool.pause.until,
+                subject=pool,
+                at=pause.until,
             )
 
 

@@ -14,14 +14,14 @@ from slimjobs.core.machine.attention.late_work import LateEntries
 from slimjobs.core.machine.attention.queues import job_entries, pool_entries
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_items
+from slimjobs.core.machine.attention.undefined_names import RESTRICTIONS_OF_QUEUE, waits_for_restricted_default
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.requests.reads import visible_pools
 from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, remaining_schedules, still_in
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right, Rights
 from slimjobs.projections.runs.listing import existing_definitions
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import State
-from slimjobs.projections.views import PoolStatus
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 
 class StateEntries:
@@ -43,6 +43,8 @@ class StateEntries:
         self.next_deadlines: dict[str, int] = {}
         """Each job's earliest deadline that has not passed (Unix ms). `late_work` fills it."""
         self._of_queues: list[AttentionEntry] | None = None
+        self._waits_for_default = False
+        """`of_queues` sets it."""
         self._held_up = HeldUpWork(state, viewer, budget)
 
     def of_queues(self) -> Steps[list[AttentionEntry]]:
@@ -54,6 +56,12 @@ class StateEntries:
                     self._state, queue.name, self._viewer, self.remedies, self._budget
                 )
                 yield from self._budget.spend(VISITS_PER_JOB)
+            self._waits_for_default = yield from waits_for_restricted_default(self._state, self._viewer, self._budget)
+            if self._waits_for_default and DEFAULT_DEFINITION not in self._jobs:
+                entries = yield from job_entries(
+                    self._state, DEFAULT_DEFINITION, self._viewer, self.remedies, self._budget
+                )
+                self._of_queues += (each for each in entries if each.kind in RESTRICTIONS_OF_QUEUE)
         return self._of_queues
 
     def items(
@@ -80,13 +88,17 @@ class StateEntries:
         of_all_jobs = StateEntries(state, ADMINISTRATOR, self._now_ms, self._kept_since, self._budget)
         schedules = (each for job in hidden for each in remaining_schedules(state, job))
         items = chain(of_all_jobs.items(schedules, holdups, findings, ()), map(item_of, findings))
-        yield from self._held_up.items(items, {each.name for each in self._paused_pools()})
+        yield from self._held_up.items(items, self._own_pools())
 
     def with_held_up_jobs(self, finding: AttentionEntry) -> AttentionEntry:
         return self._held_up.with_names(item_of(finding)).describe()
 
-    def _paused_pools(self) -> Iterable[PoolStatus]:
-        return visible_pools(self._state, self._viewer, with_holders=False) if self._state.pools.pauses else ()
+    def _own_pools(self) -> Collection[str]:
+        """The pools whose pause concerns the caller. Call it after `of_queues`."""
+        state = self._state
+        visible = visible_pools(state, self._viewer, with_holders=False) if state.pools.pauses else ()
+        of_default = state.queues[DEFAULT_DEFINITION].pools if self._waits_for_default else ()
+        return dict.fromkeys((*(each.name for each in visible), *of_default))
 
     def _own_items(
         self,
@@ -97,10 +109,9 @@ class StateEntries:
     ) -> Iterator[AttentionItem | None]:
         state, viewer = self._state, self._viewer
         with_schedules = dict.fromkeys(self._allowed(Right.READ, state.schedules.by_job))
-        pools = self._paused_pools()
         yield from failure_items(self.remedies, self._jobs, from_history, self._budget)
         of_queues = yield from self.of_queues()
-        yield from map(item_of, (*of_queues, *pool_entries(state, pools, viewer)))
+        yield from map(item_of, (*of_queues, *pool_entries(state, self._own_pools(), viewer)))
         now_ms = max(self._now_ms, state.at)
         visible = (each for each in schedules if each.job in with_schedules)
         yield from schedule_items(state, visible, now_ms, self._budget)

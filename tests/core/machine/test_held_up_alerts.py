@@ -164,6 +164,39 @@ def test_team_hears_of_a_pause_when_its_owner_does():
     assert outcomes(scene.wait(5 * MINUTE)) == ["Resolved"]
 
 
+def with_first_of_two_held_up_runs_done():
+    scene = company()
+    run_chain(scene)
+    scene.send(commands.RestrictQueue(QueuePaused("data-import")))
+    for day in ("monday", "tuesday"):
+        scene.trigger(day, job="data-import")
+    assert summaries(of("billing", scene.wait(2 * HOUR))) == [{"Began": [HELD_UP]}]
+    scene.send(commands.RestrictQueue(QueueResumed("data-import")))
+    scene.wait(MINUTE)
+    run_chain(scene)
+    scene.succeed(job="data-import")
+    return scene
+
+
+def test_fault_waits_for_the_last_follow_up_of_a_backlog():
+    scene = with_first_of_two_held_up_runs_done()
+    assert outcomes(scene.wait(30 * MINUTE)) == []
+    scene.succeed(job="billing-run")
+    assert outcomes(scene.wait(5 * MINUTE)) == ["Resolved"]
+
+
+def test_fault_of_a_chain_that_is_never_idle_is_closed_after_a_day():
+    scene = with_first_of_two_held_up_runs_done()
+    received = []
+    for _ in range(26):
+        scene.trigger(job="data-import")
+        while scene.active("data-import"):
+            scene.succeed(job="data-import")
+        scene.succeed(job="billing-run")
+        received += scene.wait(HOUR)
+    assert outcomes(received) == ["Closed"]
+
+
 def test_team_hears_of_a_hung_run_and_of_its_cancellation():
     scene = company()
     run_chain(scene)

@@ -12,14 +12,14 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.held_up import is_work_on_its_way
+from slimjobs.core.machine.alerts.held_up import is_chain_busy
 from slimjobs.core.machine.alerts.sightings import AnyFault, fault_key, is_missing_work
 from slimjobs.core.machine.alerts.steps import Comparison
 from slimjobs.core.machine.attention.remedies import make_up, retry_command
 from slimjobs.eventlog.events.faults import ReportedFault, failure_key
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
-from slimjobs.eventlog.utc import utc_offset_seconds, utc_seconds
+from slimjobs.eventlog.utc import DAY_MS, utc_offset_seconds, utc_seconds
 from slimjobs.projections.definitions.chains import Link
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import given_up_folds, intended
@@ -84,10 +84,15 @@ def _awaits_run(comparison: Comparison, row: ReportedFault) -> bool:
 
 
 def awaits_follow_up(comparison: Comparison, row: ReportedFault, released_at: int) -> bool:
-    """Whether the work that was held up until this time may still be done."""
+    """Whether the work that was held up until this time may still be done.
+
+    Some chains are never idle. So once the job has succeeded, the wait lasts only a day, and the fault is then closed.
+    """
     state = comparison.state
     is_lost = given_up_folds.of_fault(state, row.job, row.key).count or _has_new_missing_work(comparison, row)
-    return not is_lost and is_work_on_its_way(state, row.job, released_at)
+    has_succeeded = state.health.of(row.job).last_success >= released_at
+    is_over = has_succeeded and comparison.now_ms >= comparison.after(released_at, DAY_MS)
+    return not (is_lost or is_over) and is_chain_busy(state, row.job)
 
 
 def _seen_at(state: State, key: str) -> int:
@@ -177,7 +182,7 @@ def _of_held_up_work(comparison: Comparison, fault: AnyFault) -> Closure | None:
         return Closure("the job has missing work", f"slimjobs missing {job}")
     if not _has_succeeded(state, fault):
         return Closure("no run has succeeded since", history_command(job))
-    if not before or any(each in comparison.missing for each in before):
+    if not before or is_chain_busy(state, job) or any(each in comparison.missing for each in before):
         return Closure(_REASONS[GivenUp.UNKNOWN], history_command(job))
     return None
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
-from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind
@@ -23,7 +22,7 @@ from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.eventlog.events.faults import TEAMS_LEVEL
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.definitions.chains import Link
-from slimjobs.projections.state import Queue, State, queued_numbers
+from slimjobs.projections.state import State
 
 MAX_NAMED_JOBS: Final = 5
 
@@ -103,18 +102,7 @@ def held_up_text(state: State, sighting: Sighting, viewer: Rights) -> str:
     return f"; it holds up {', '.join(jobs[:MAX_NAMED_JOBS])}{more}" if jobs else ""
 
 
-def is_work_on_its_way(state: State, job: str, released_at: int) -> bool:
-    """Whether runs of the job, or of jobs before it, may still do the work that was held up until this time.
-
-    A busy chain always has unfinished runs. So after a success, only those count that existed at that time.
-    """
+def is_chain_busy(state: State, job: str) -> bool:
+    """Whether the job, or one before it, has an unfinished run. Any of them may be for the work that was held up."""
     queues = filter(None, map(state.queues.get, (job, *state.chains().before(job, Link.UNLESS_FAILED))))
-    if state.health.of(job).last_success < released_at:
-        return any(each.has_unfinished_runs for each in queues)
-    return any(at <= released_at for each in queues for at in _oldest_enqueue_times(state, each))
-
-
-def _oldest_enqueue_times(state: State, queue: Queue) -> Iterator[int]:
-    active = (run.enqueued_at for run in map(state.active.get, queue.holders) if run is not None)
-    first = map(queue.order.run_at, islice(queue.order.after(-1), 1))
-    return chain(active, (queued_numbers(state.queued[run]).at for run in first))
+    return any(each.has_unfinished_runs for each in queues)

@@ -124,6 +124,19 @@ def test_deadline_during_an_outage_is_sent_although_the_time_is_being_made_up():
     assert outcomes(scene) == ["Resolved"]
 
 
+def test_misses_after_a_clock_reset_are_sent_while_the_fault_is_open():
+    scene = AlertScene((), {"dump": IN_15M})
+    scene.trigger("a")
+    scene.wait(6 * HOUR)
+    scene.trigger("b")
+    alert_at(scene, 6 * HOUR + 17 * MINUTE)
+    scene.world.now = replace(scene.world.now, wall_ms=at(HOUR))
+    scene.send(commands.ResetClock())
+    wait_until(scene, 3 * HOUR)
+    scene.trigger("c")
+    alert_at(scene, 3 * HOUR + 15 * MINUTE)
+
+
 def test_restart_repeats_no_alert():
     scene = AlertScene((AT_TWO,), {"dump": BY_SIX})
     alert_at(scene, 6 * HOUR)

@@ -102,6 +102,28 @@ def test_time_of_day_is_in_the_zone_of_the_schedule_also_for_a_follow_up():
     assert run_of(scene, scene.trigger()).deadline == at(5 * HOUR)
 
 
+@pytest.mark.parametrize(
+    ("expression", "done_by", "minutes"),
+    [
+        ("30 2 31 3 *", "03:00", 30),
+        ("15 2 31 3 *", "02:45", 30),
+        ("30 2 31 3 *", "03:10", 10),
+        ("30 2 31 3 *", "02:00", 23 * 60),
+        ("0 3 31 3 *", "03:00", 24 * 60),
+    ],
+)
+@pytest.mark.parametrize("fails", [False, True])
+def test_time_that_the_clocks_move_keeps_the_deadline_of_its_day(expression, done_by, minutes, fails):
+    scene = Scene({"load": (Plan(expression, "Europe/Paris"),)}, {**CHAIN, "dump": replace(PRIVATE, done_by=done_by)})
+    clocks_change = 137 * DAY + HOUR  # 2024-03-31T01:00Z
+    wait_until(scene, clocks_change)
+    if fails:
+        scene.fail(job="load")
+    else:
+        scene.succeed(job="load")
+    assert_late_from(scene, clocks_change + minutes * MINUTE)
+
+
 def test_runs_outside_a_chain_with_the_key_store_nothing():
     scene = Scene((), {**CHAIN, "other": PRIVATE})
     assert run_of(scene, scene.trigger(job="other")).due_time is None
@@ -131,6 +153,24 @@ def test_failed_trigger_is_late_from_the_deadline_of_its_run_until_a_retry_succe
     scene.succeed(again)
     assert scene.faults() == []
     assert not scene.state.failed_due_times
+
+
+def test_failure_under_default_keeps_its_due_time_when_the_name_gets_a_definition():
+    scene = Scene((), {"default": IN_15M})
+    scene.fail(scene.trigger("a"))
+    scene.jobs = {**scene.jobs, "dump": IN_15M}
+    scene.declare(())
+    scene.succeed(scene.trigger("b"))
+    assert_late_from(scene, 15 * MINUTE)
+
+
+def test_failure_from_a_clock_that_was_ahead_counts_from_the_reset():
+    scene = Scene((), {"dump": IN_15M})
+    scene.wait(20 * DAY)
+    scene.fail(scene.trigger())
+    scene.world.now = replace(scene.world.now, wall_ms=at(0))
+    scene.send(commands.ResetClock())
+    assert_late_from(scene, 15 * MINUTE)
 
 
 @pytest.mark.parametrize("is_scheduled", [False, True])

@@ -36,7 +36,7 @@ def validate_trigger(command: commands.Trigger) -> str:
             return "a trigger with an invalid job name or run id"
         if each.scheduled_at is not None and not 0 <= each.scheduled_at <= 1000 * LAST_SECOND:
             return "a trigger with an invalid instant"
-        if each.due_time is not None and not 0 <= each.due_time.at <= 1000 * LAST_SECOND:
+        if each.due_time is not None and not 0 <= each.due_time.moved_ms <= each.due_time.at <= 1000 * LAST_SECOND:
             return "a trigger with an invalid due time"
         if each.scheduled_date and not re.fullmatch(_DATE, each.scheduled_date):
             return "a trigger with an invalid date"

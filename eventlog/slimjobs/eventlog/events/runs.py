@@ -105,8 +105,9 @@ def job_object_name(job: str, run: RunId) -> str:
     return f"{object_prefix(job)}-slimfaas-job-{run_id_text(run)}"
 
 
-@event_part(archive="at zone deadline requested_at")
+@event_part(archive="at zone deadline requested_at moved_ms")
 @added(12)
+@added(12, "moved_ms")
 class DueTime(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """When a run's work was due, from which `DoneBy` counts. Times are Unix ms."""
 
@@ -118,6 +119,8 @@ class DueTime(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The run's own deadline. Without one, the run only passes its due time on to later jobs."""
     requested_at: int | None = None
     """When a person has asked for a backfill or a repetition. Deadlines that had passed by then do not apply."""
+    moved_ms: int = 0
+    """If the clocks have skipped its scheduled time of day: how much later the time of day of `at` is."""
 
 
 @event(

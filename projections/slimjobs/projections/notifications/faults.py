@@ -202,6 +202,8 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         for key, fault in self.by_key.items():
             ended_at = fault.ended_at and min(fault.ended_at, at)
             peak_at = fault.peak_at and min(fault.peak_at, at)
-            self.by_key[key] = replace(fault, ended_at=ended_at, peak_at=peak_at, seen_at=min(fault.seen_at, at))
+            seen_at = min(fault.seen_at, at)
+            deadline = fault.deadline and min(fault.deadline, at)
+            self.by_key[key] = replace(fault, ended_at=ended_at, peak_at=peak_at, seen_at=seen_at, deadline=deadline)
         for failures in self.failures.values():
             failures.unreported_since = failures.unreported_since and min(failures.unreported_since, at)

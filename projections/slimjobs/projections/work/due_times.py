@@ -56,6 +56,18 @@ def of_entry(state: State, name: str, entry: Failed) -> tuple[DueTime, ...]:
     return state.failed_due_times.get(name, {}).get(entry.work, ())
 
 
+def move_entry(state: State, former: str, name: str, entry: Failed) -> None:
+    """The entry has moved from one list to another."""
+    if known := of_entry(state, former, entry):
+        state.failed_due_times.setdefault(name, {})[entry.work] = known
+
+
+def reset_clock(state: State, at: int) -> None:
+    for by_work in state.failed_due_times.values():
+        for work, known in by_work.items():
+            by_work[work] = tuple(DueTime(at, each.zone) if each.at > at else each for each in known)
+
+
 def _save(state: State) -> Iterator[_Row]:
     for name, by_work in sorted(state.failed_due_times.items()):
         yield from ((name, work, by_work[work]) for work in sorted(by_work))

@@ -186,6 +186,7 @@ def take_over_from_default(state: State, name: str) -> None:
     moved = [each for each, work in works if not unfinished_work.runs_with_work(state, DEFAULT_DEFINITION, work)]
     for position in moved:
         state.failed_runs.setdefault(name, FailedRuns()).add(shared.at(position))
+        due_times.move_entry(state, DEFAULT_DEFINITION, name, shared.at(position))
     shared.remove(moved)
     given_up_folds.note(state, DEFAULT_DEFINITION, min(len(moved), 1), [NamedWork(GivenUp.UNKNOWN)])  # not resolved
     _drop_if_empty(state, DEFAULT_DEFINITION)
@@ -450,6 +451,7 @@ def change_all(state: State, change: Callable[[Failed], Failed]) -> None:
 
 def reset_clock(state: State, at: int) -> None:
     change_all(state, lambda each: each._replace(at=min(each.at, at), since=min(each.since, at)))
+    due_times.reset_clock(state, at)
     for row in state.failed_runs.values():
         row.counted_since = min(row.counted_since, at)
         row.counted_until = min(row.counted_until, at)

@@ -437,6 +437,7 @@ EVENTS: tuple[Event, ...] = (
     schedules.ScheduleSkipped(SCHEDULE, AT, AT, 1, schedules.SkipReason.DEADLINE, AT + 60_000, utc_offset=3600),
     cluster.DefinitionDeclared(17, "fib", Source.CONFIGURATION, Definition(done_by="06:00")),
     runs.RunEnqueued(RUN, "fib", 17, due_time=runs.DueTime(AT, "Europe/Paris", AT + 900_000, AT + 60_000)),
+    runs.RunEnqueued(RUN, "fib", 17, due_time=runs.DueTime(AT, "Europe/Paris", moved_ms=1_800_000)),
     faults.FaultsChanged(
         ("ops",),
         (

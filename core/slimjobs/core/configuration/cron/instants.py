@@ -248,6 +248,14 @@ class Timetable:
         is_moved = self._offset(at - 1) != self._offset(at) and not self._count_matches(wall, wall + 60)
         return datetime.fromtimestamp(wall - 1 if is_moved else wall, UTC).date().isoformat()
 
+    def moved_ms(self, instant_ms: int) -> int:
+        """How far the clocks have moved an instant: 30 minutes for 02:30, if they jump from 02:00 to 03:00."""
+        at = instant_ms // 1000
+        wall = at + self._offset(at)
+        if not self._count_matches(at + self._offset(at - 1), wall) or self._count_matches(wall, wall + 60):
+            return 0
+        return 1000 * (wall - (self._match_upto(wall) or wall))
+
     def _count_matches(self, begin: int, end: int) -> int:
         """The number of matches in the local times from `begin` until before `end`."""
         if begin >= end:

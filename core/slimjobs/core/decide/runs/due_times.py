@@ -12,9 +12,8 @@ Other runs get no `DueTime`, and so take no more memory.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from datetime import time, timedelta
+from datetime import time
 from functools import lru_cache
-from itertools import count
 
 from msgspec.structs import replace
 
@@ -27,7 +26,7 @@ from slimjobs.eventlog.events.causes import SCHEDULE_PREFIX
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import DueTime, FollowUpEnqueued, RunEnqueued, RunId, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleFired, ScheduleMadeUp
-from slimjobs.eventlog.utc import utc_datetime
+from slimjobs.eventlog.utc import DAY_MS, utc_datetime
 from slimjobs.projections.runs.follow_ups import names_parent
 from slimjobs.projections.state import State
 from slimjobs.projections.work import due_times
@@ -36,21 +35,23 @@ from slimjobs.projections.work.identity import repeated_entry
 
 def deadline_of(done_by: str, due: DueTime) -> int | None:
     """By when work with this due time must be done (Unix ms). None if a person has requested it only after that."""
-    deadline = _deadline(done_by, due.at, due.zone)
+    deadline = _deadline(done_by, due.at, due.zone, due.moved_ms)
     return None if deadline is None or deadline <= (due.requested_at or 0) else deadline
 
 
 @lru_cache(64)  # thousands of schedules may share a time
-def _deadline(done_by: str, due_at: int, zone: str) -> int | None:
+def _deadline(done_by: str, due_at: int, zone: str, moved_ms: int) -> int | None:
     duration = duration_ms(done_by)
     if duration is not None:
         return due_at + duration
     if not is_time_zone(zone):  # this node fires no schedule of that zone either, and reports that
         return None
-    daily = _daily(time_of_day(done_by), zone)
-    day = utc_datetime(due_at + 1000 * utc_offset_at(zone, due_at)).date()
-    instants = (daily.instant_on(day + timedelta(days)) for days in count())
-    return next(each for each in instants if each is not None and each > due_at)
+    at = time_of_day(done_by)
+    local_due = due_at + 1000 * utc_offset_at(zone, due_at) - moved_ms
+    usual_ms = (60_000 * (60 * at.hour + at.minute) - local_due) % DAY_MS or DAY_MS
+    deadline = _daily(at, zone).instant_on(utc_datetime(local_due + usual_ms).date())
+    # If a change of the clocks leaves the work no time at all, it gets as much as on other days.
+    return deadline if deadline is not None and deadline > due_at else due_at + usual_ms
 
 
 @lru_cache(64)

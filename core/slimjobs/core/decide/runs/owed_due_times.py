@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
+from slimjobs.core.configuration.cron.grammar import parse_cron
+from slimjobs.core.configuration.cron.instants import Timetable, utc_offset_at
+from slimjobs.core.configuration.cron.zones import is_time_zone
 from slimjobs.eventlog.events.runs import DueTime, RunId
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.schedules.tables import Schedule
@@ -14,7 +19,15 @@ from slimjobs.projections.work.unmet import LISTED_WITHOUT_KEY
 
 
 def of_time(schedule: Schedule, instant: int, requested_at: int | None) -> DueTime:
-    return DueTime(instant, schedule.plan_of(instant).time_zone, requested_at=requested_at)
+    plan = schedule.plan_of(instant)
+    moved_ms = _moved_ms(plan.expression, plan.time_zone, instant)
+    return DueTime(instant, plan.time_zone, requested_at=requested_at, moved_ms=moved_ms)
+
+
+@lru_cache(64)  # thousands of schedules may share a time
+def _moved_ms(expression: str, zone: str, instant: int) -> int:
+    do_clocks_go_forward = is_time_zone(zone) and utc_offset_at(zone, instant - 1000) < utc_offset_at(zone, instant)
+    return Timetable(parse_cron(expression), zone).moved_ms(instant) if do_clocks_go_forward else 0
 
 
 def of_run(state: State, run: RunId, stored: DueTime | None) -> DueTime | None:

@@ -282,6 +282,7 @@ REQUESTS = {
     "Trigger/first_id": Trigger((RunRequest(RUN, "fib", Overrides(first_id="succxwowdgtpbq2z")),), internal=True),
     "Trigger/is_newest": Trigger((RunRequest(RUN, "fib", Overrides(is_newest=True)),), internal=True),
     "Trigger/due_time": Trigger((RunRequest(RUN, "fib", due_time=DueTime(1, "UTC", 3, 2)),), internal=True),
+    "Trigger/moved_ms": Trigger((RunRequest(RUN, "fib", due_time=DueTime(9, "UTC", moved_ms=4)),), internal=True),
     "Trigger/own_time": Trigger((RunRequest(RUN, "fib", Overrides(own_time=True)),), internal=True),
     "Configure/alias": Configure({}, {"fib": (Plan("@daily", "UTC", alias="acme"),)}),
     "RunSchedule/day": RunSchedule("fib", SCHEDULE, RUN, True, instant=1, day="1970-01-01"),

@@ -416,6 +416,15 @@ def test_hung_run_whose_time_a_later_success_has_done_is_still_guessed_to_be_lat
     assert scene.faults() == [("WorkLate", "dump")]
 
 
+def test_key_is_refused_while_the_former_release_may_return():
+    scene = Scene((), {"dump": PRIVATE}, event_level=11)
+    scene.world.settings = replace(scene.world.settings, event_level=12, hold_event_level=True)
+    scene.outage(1)
+    with pytest.raises(AssertionError, match=r"level 12 is required for DoneBy.*nothing was changed"):
+        edit(scene, done_by="15m")
+    assert run_of(scene, scene.trigger()).due_time is None
+
+
 def test_run_keeps_the_deadline_with_which_it_was_accepted():
     scene, _ = nightly()
     edit(scene, done_by="09:00")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ssl
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,7 +9,6 @@ import pytest
 
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane, control_plane
-from tests.cluster.tls_sockets import ClosedOnReset
 from tests.e2e.support.limit_scenario import grant_access
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, apply, built, one
 from tests.e2e.support.namespaces import await_account, remove_namespace
@@ -77,10 +75,3 @@ def demo(admin: AdminApi, _no_midnight: None) -> Iterator[list[Manifest]]:
     await_account(admin, NAMESPACE)
     yield objects
     remove_namespace(admin, NAMESPACE)
-
-
-@pytest.fixture(scope="session", autouse=True)
-def _resets_leave_nothing_open() -> Iterator[None]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(ssl.SSLContext, "sslsocket_class", ClosedOnReset)
-        yield

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.fields.webhooks import WebhookFormat
+from slimjobs.core.configuration.readers import MAX_TEXT_BYTES
 from slimjobs.core.configuration.settings.logs_url import LogsUrl
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import render
@@ -115,3 +116,17 @@ def test_message_about_one_run_has_the_same_words_for_a_timeout(attempts, cause)
     ending = RunEnding(RUN.run, 0, 0, attempts, "DeadlineExceeded" if attempts else "", None)
     message = render(Notification("dump", NotifyOutcome.FAILED, "DeadlineExceeded", 1_802_000, ending), NO_LINKS, {})
     assert message.text == f"Run dump/{ID} failed: {cause}"
+
+
+@pytest.mark.parametrize("character", ["\N{FIRE}", "\x01", "x"])
+def test_longest_message_fits_the_variables_of_a_job_and_keeps_every_id(character):
+    links = NotificationLinks("https://jobs.test/", LogsUrl.parse(f"https://logs.test/?q={{run}}&{'x' * 1900}"))
+    long = replace(FAILURE, text=character * 900, remedy=character * 900, outcome=FaultOutcome.CLOSED)
+    faults = FaultList(10, tuple(replace(long, began_at=number) for number in range(10)))
+    queued = FaultMessageQueued((), 0, faults, faults, faults, 100, notices=faults)
+    outputs = {RUN.run: (character * 3000).encode()}
+    body, text = render(replace(notification(output_lines=100), details=queued), links, outputs).variables()
+    assert max(len(each.value.encode()) for each in (body, text)) <= MAX_TEXT_BYTES
+    for name in "Began", "Ended", "Ongoing", "Notices":
+        entries = json.loads(body.value)["data"][name]
+        assert [(each["FaultId"], each["Outcome"]) for each in entries] == [(f"key@{n}", "Closed") for n in range(10)]

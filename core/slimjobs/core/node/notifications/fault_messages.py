@@ -26,6 +26,9 @@ from slimjobs.eventlog.plural import plural
 
 MAX_SUBJECT_LENGTH: Final = 100
 
+SHORT_TEXT_LENGTH: Final = 200
+"""A character takes up to six bytes in JSON. So 40 entries with two such texts still fit a variable."""
+
 _RUN_REASONS: Final = {
     "ImagePullBackOff": "its image could not be pulled",
     "StartDeadlineExceeded": "it did not start within its StartDeadlineSeconds",
@@ -226,6 +229,28 @@ class FaultMessage:
             parameters=self._parameters_of(run.run),
             output=self._outputs.get(run.run) if self._queued.output_lines else UNSET,
         )
+
+
+def without_details(data: FaultsData) -> FaultsData:
+    """For a message that is too long for a job. Every entry stays, with what opens or closes its incident."""
+
+    def short(entries: list[FaultData]) -> list[FaultData]:
+        return [
+            replace(
+                entry,
+                text=entry.text[:SHORT_TEXT_LENGTH],
+                remedy=entry.remedy if len(entry.remedy) <= SHORT_TEXT_LENGTH else "slimjobs status",
+                parameters=UNSET,
+                output=UNSET,
+                url=UNSET,
+                logs_url=UNSET,
+            )
+            for entry in entries
+        ]
+
+    return replace(
+        data, began=short(data.began), ended=short(data.ended), ongoing=short(data.ongoing), notices=short(data.notices)
+    )
 
 
 def _outcome(ended: FaultList) -> str:

@@ -12,8 +12,10 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from slimjobs.core.configuration.fields.webhooks import WebhookFormat
+from slimjobs.core.configuration.readers import MAX_TEXT_BYTES
 from slimjobs.core.job_context import NOTIFICATION_VARIABLES
 from slimjobs.core.node.notifications import bodies
 from slimjobs.core.node.notifications.links import NotificationLinks
@@ -29,7 +31,7 @@ from slimjobs.eventlog.events.schedules import SkipReason, schedule_id_text
 from slimjobs.eventlog.utc import utc_millis, utc_seconds
 from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
 lazy from slimjobs.core.machine.attention.missing_fault import SKIP_CAUSES
-lazy from slimjobs.core.node.notifications.fault_messages import FaultMessage
+lazy from slimjobs.core.node.notifications.fault_messages import FaultMessage, without_details
 
 _RUN_TYPES: Final[Mapping[NotifyOutcome, Literal["run.succeeded", "run.failed", "run.cancelled"]]] = {
     NotifyOutcome.FAILED: "run.failed",
@@ -62,6 +64,8 @@ _SLACK_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
 MAX_OUTPUT_CHARACTERS: Final = 3000
 """Lines can be of any length, and a chat message should stay readable."""
 
+_MAX_VALUE_BYTES: Final = MAX_TEXT_BYTES - len(max(NOTIFICATION_VARIABLES, key=len) + "=")
+
 
 class Message(NamedTuple):
     """A notification in all its forms."""
@@ -79,8 +83,11 @@ class Message(NamedTuple):
         return msgspec.json.encode(self.payload)
 
     def variables(self) -> tuple[EnvironmentVariable, ...]:
-        """The standard JSON and the plain text, for a receiver that is a job."""
-        values = self.body(WebhookFormat.STANDARD).decode(), self.text
+        """The standard JSON and the plain text, for a receiver that is a job. Each fits a variable."""
+        body = self.body(WebhookFormat.STANDARD)
+        if len(body) > _MAX_VALUE_BYTES and isinstance(self.payload, bodies.FaultsBody):
+            body = msgspec.json.encode(replace(self.payload, data=without_details(self.payload.data)))
+        values = body.decode(), self.text.encode()[:_MAX_VALUE_BYTES].decode(errors="ignore")
         return tuple(map(EnvironmentVariable, NOTIFICATION_VARIABLES, values, strict=True))
 
 

@@ -73,3 +73,12 @@ def test_success_of_an_older_run_ends_no_counted_failure(monkeypatch):
     assert [each.missing for each in scene.entries()] == [2]
     scene.succeed_once("dump", "v4")
     assert scene.faults() == []
+
+
+def test_problems_of_other_teams_do_not_hide_that_of_one(monkeypatch):
+    monkeypatch.setattr(problems, "MAX_REPORTED_PROBLEMS", 1)
+    jobs = dict.fromkeys(("a", "b", "c"), replace(JOB, max_queued_jobs=1))
+    scene = AlertScene(jobs=jobs, wakes_when_idle=True).subscribe(**{job: job for job in jobs})
+    for job in (*jobs, *jobs):
+        scene.trigger(job=job)
+    assert sorted(each.webhook for each in scene.wait(10 * MINUTE)) == list(jobs)

@@ -11,9 +11,12 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
 
-MAX_PROBLEMS: Final = 100
+MAX_PROBLEMS: Final = 2000
+"""Each job can have a problem, such as a full queue. The leader finds those itself, without a report."""
+
+MAX_REPORTED_PROBLEMS: Final = 100
 MAX_TEXT_LENGTH: Final = 600
-"""`MAX_PROBLEMS` and this limit the size of a member's report. Problems of the whole service are kept first."""
+"""These two limit the size of a member's report."""
 
 REMEDY: Final = "run 'slimjobs status' as an administrator"
 
@@ -30,13 +33,22 @@ def alert_subject(kind: ProblemKind, name: str) -> str:
 def sendable(problems: Iterable[Problem]) -> tuple[AttentionEntry, ...]:
     """Convert problems into entries for webhooks, one for each fault.
 
-    An entry's `job` and `subject` identify the fault, and are the same on every node.
+    An entry's `job` and `subject` identify the fault, and are the same on every node. Problems of the whole service
+    come first, so that a limit leaves them in.
     """
     entries: dict[tuple[str, str], AttentionEntry] = {}
     for entry in filter(None, map(_entry, problems)):
         entries.setdefault((entry.job, entry.subject), entry)
-    kept = tuple(sorted(entries.values(), key=lambda each: bool(each.job))[:MAX_PROBLEMS])
-    return kept if len(kept) == len(entries) else (*kept, _MORE_PROBLEMS)
+    return _at_most(MAX_PROBLEMS, tuple(sorted(entries.values(), key=lambda each: bool(each.job))))
+
+
+def for_report(entries: tuple[AttentionEntry, ...]) -> tuple[AttentionEntry, ...]:
+    """The `sendable` problems that a member tells the leader."""
+    return _at_most(MAX_REPORTED_PROBLEMS, entries)
+
+
+def _at_most(limit: int, entries: tuple[AttentionEntry, ...]) -> tuple[AttentionEntry, ...]:
+    return entries if len(entries) <= limit else (*entries[:limit], _MORE_PROBLEMS)
 
 
 def merged_problems(by_node: Mapping[str, Iterable[AttentionEntry]]) -> Iterator[AttentionEntry]:

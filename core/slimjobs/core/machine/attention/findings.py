@@ -32,7 +32,7 @@ from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.raft import Raft, Role
-lazy from slimjobs.core.machine.alerts.problems import alert_subject, merged_problems, sendable
+lazy from slimjobs.core.machine.alerts.problems import alert_subject, for_report, merged_problems, sendable
 
 MAX_PER_KIND: Final = 20
 MAX_TEXT_LENGTH: Final = 1000
@@ -90,7 +90,8 @@ class Findings:
 
     def to_report(self, now: Now) -> tuple[tuple[AttentionEntry, ...], tuple[AttentionEntry, ...]]:
         """What this node reports to the leader: its findings, and its problems in the form for the alerts."""
-        return self.of_node(now), self._problems_for_alerts(now)
+        problems = self._problems_for_alerts(now)
+        return self.of_node(now), for_report(problems) if problems else ()
 
     def _problems_for_alerts(self, now: Now) -> tuple[AttentionEntry, ...]:
         state = self._journal.state

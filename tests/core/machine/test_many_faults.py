@@ -7,8 +7,10 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.alerts import known_faults, messages, missing_sightings, records
+from slimjobs.core.machine.inputs import MemoryMeasured
+from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.eventlog.events import causes
-from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription, Visibility
 from slimjobs.eventlog.events.faults import FaultsChanged
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.snapshot import restore, snapshot_frames
@@ -176,3 +178,45 @@ def test_rows_of_invented_names_do_not_pile_up(monkeypatch):
     scene.declare({})
     assert counts(scene.wait(HOUR)) == [(0, COUNT, 0)]
     assert scene.state.faults.by_key == {}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cause", ["deadline", "overflow"])
+def test_end_reaches_a_job_however_long_its_message_waits(cause):
+    noisy = replace(JOB, notify=(Subscription("ops", (NotifyOutcome.SUCCEEDED,)),))
+    scene = AlertScene(jobs={**JOBS, "noisy": noisy, "page": JOB}, max_pending_notifications=24)
+    scene.subscribe({"pager": "page"}, ops=True, pager=True).wait(2 * MINUTE)
+    fail_all(scene)
+    began = ids(scene.wait(HOUR), "Began", "Ongoing")
+    assert len(began) == COUNT
+
+    scene.errors = dict.fromkeys(("ops", "pager"), "memory is short")
+    repair_all(scene)
+    scene.wait(2 * DAY if cause == "deadline" else 5 * MINUTE)
+    for _ in range(30 if cause == "overflow" else 0):
+        scene.succeed_once("noisy")
+    assert scene.state.notifications.queues["ops"].given_up
+    scene.errors.clear()
+    received = scene.wait(3 * HOUR)
+    opened = began | ids(received, "Began", "Ongoing")  # also the fault of the webhook `ops`
+    assert ids(received, "Ended") >= opened
+
+
+def test_rows_beyond_the_first_summaries_share_one_text():
+    scene = company()
+    fail_all(scene)
+    scene.wait(5 * MINUTE)
+    rows = restore(snapshot_frames(scene.state)).faults.by_key.values()
+    assert len({id(each.text) for each in rows}) <= missing_sightings.MAX_KEPT + 1
+    repair_all(scene)
+    assert all(each["Text"] for each in entries(scene.wait(5 * MINUTE), "Ended"))
+
+
+def test_memory_for_the_faults_of_all_names_is_set_aside():
+    def is_short(scene):
+        scene.tell(MemoryMeasured(20_000))
+        return any("Memory is short" in each for each in scene.world.request(ShowStatus(True)).problems)
+
+    assert not is_short(AlertScene(jobs=JOBS, webhooks=()))
+    assert not is_short(AlertScene())
+    assert is_short(AlertScene(jobs=JOBS))

@@ -56,6 +56,10 @@ INPUT_COPIES: Final = 12
 SCHEDULE_INPUT_FACTOR: Final = 20
 """Schedules stay decoded in the state. Many short arguments then take this many times their encoded size."""
 
+FAULT_ROW_BYTES: Final = 350
+COMPARED_FAULT_BYTES: Final = 600
+"""The memory of a reported fault in the state, and what the leader needs for it while it compares the faults."""
+
 TIGHT_BYTES: Final = 32 << 20
 
 LEFT_TO_OTHER_WORK_BYTES: Final = 16 << 20
@@ -102,7 +106,7 @@ class MemoryGauge:
         self._catching_up = count_schedules(self._journal.state)
 
     # Some work has no request that could be refused, so its memory is set aside. It is needed for the outcomes that
-    # schedules remember, and to fire, start or requeue the run with the largest input.
+    # schedules remember, for alerts, and to fire, start or requeue the run with the largest input.
     @property
     def free(self) -> int | None:
         """The bytes by which the state may grow on this node; None without a budget."""
@@ -114,7 +118,7 @@ class MemoryGauge:
         # Reading and starting much stored work takes the whole reserve, so the guard's part is set aside as that work
         # grows. Setting it aside from the start would keep an idle node from accepting a large group.
         for_guard = min(self._measured.guard_bytes, _stored_work_bytes(state))
-        return self._measured.free - outcomes - INPUT_COPIES * largest_input - for_guard
+        return self._measured.free - outcomes - _alert_bytes(state) - INPUT_COPIES * largest_input - for_guard
 
     @property
     def view_rows(self) -> int | None:
@@ -210,6 +214,14 @@ class MemoryGauge:
                 ProblemKind.MEMORY_SHORT_FOR_REQUESTS,
                 name=self._name,
             )
+
+
+def _alert_bytes(state: State) -> int:
+    """One outage can give every job and every name with a schedule a fault, and any member may then lead."""
+    if not state.faults.webhooks:
+        return 0
+    names = len(state.current) + len(state.schedules.by_job)
+    return COMPARED_FAULT_BYTES * names + FAULT_ROW_BYTES * max(names - len(state.faults.by_key), 0)
 
 
 def _stored_work_bytes(state: State) -> int:

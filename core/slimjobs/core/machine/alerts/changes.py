@@ -21,6 +21,7 @@ from math import inf
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from slimjobs.core.machine.alerts.audience import Audience, Subscriber
 from slimjobs.core.machine.alerts.growth import has_doubled
@@ -120,10 +121,13 @@ def _present(comparison: Comparison, changes: Changes, key: str) -> Mapping[str,
 
 
 def _to_keep(changes: Changes, step: Step, to: tuple[str, ...]) -> Step:
-    """The step with its webhooks. A sighting that was read again is abridged again."""
+    """The step with its webhooks. A sighting that was read again is abridged again, and its new rows get no text."""
     seen = changes.survey.faults.get(step.fault.key)
     is_abridged = seen is not None and seen.is_abridged and isinstance(step.fault, Sighting) and step.fault.missing
-    return step._replace(to=to, fault=seen if seen and is_abridged else step.fault)
+    if seen is None or not is_abridged:
+        return step._replace(to=to)
+    sent_row, noted_row = (row and replace(row, text="") for row in (step.sent_row, step.noted_row))
+    return step._replace(to=to, fault=seen, sent_row=sent_row, noted_row=noted_row)
 
 
 def _add_known_faults(comparison: Comparison, audience: Audience, changes: Changes) -> Steps[None]:

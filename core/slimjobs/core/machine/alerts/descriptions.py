@@ -35,6 +35,9 @@ _KINDS_WITH_RUN_PAGE: Final = (
 )
 _KINDS_WITH_SCHEDULE_PAGE: Final = AttentionKind.SCHEDULE_SKIPPED, AttentionKind.SCHEDULE_PAUSED
 
+_ABRIDGED: Final = "its work is missing"
+"""For a row without text (see `missing_sightings`)."""
+
 
 class FaultDescriber:
     """Describes the faults of one comparison."""
@@ -89,7 +92,7 @@ class FaultDescriber:
             key=fault.key,
             kind=fault.kind,
             job=fault.job,
-            text=described.text[:MAX_TEXT_LENGTH],
+            text=described.text[:MAX_TEXT_LENGTH] or _ABRIDGED,
             page=fault.job,
             nodes=described.nodes if len(state.members) > 1 else (),
             time_zone=self._time_zone(fault, schedule),

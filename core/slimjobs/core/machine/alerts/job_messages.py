@@ -2,7 +2,8 @@
 
 If 25 faults begin at once, it gets three messages, with 10, 10 and 5 of them. Thousands of faults would exceed the
 limit of pending notifications. So while the webhook has no *room*, the rows remember what it has not heard, and a later
-comparison sends that. No other webhook waits for it.
+comparison sends that. No other webhook waits for it. This is the only bound, since the notifier gives none of these
+messages up.
 """
 
 from __future__ import annotations
@@ -37,12 +38,16 @@ class JobMessages:
 
     @property
     def has_room(self) -> bool:
+        return self._pending_bytes() < self._room_bytes
+
+    def _pending_bytes(self) -> int:
         queue = self._state.notifications.queues.get(self._name)
-        return queue is None or sum(map(len, queue.pending.values())) < self._room_bytes
+        return 0 if queue is None else sum(map(len, queue.pending.values()))
 
     def prepare(self, once: Sequence[Fault], lasting: FaultList) -> Steps[None]:
-        """The notices go into the first record."""
-        self._notices = FaultList(len(once) + lasting.count, (*once, *lasting.listed))
+        """The notices go into the first record. They have no rows, so they may take as much room again."""
+        if self._pending_bytes() < 2 * self._room_bytes:
+            self._notices = FaultList(len(once) + lasting.count, (*once, *lasting.listed))
         steps = chain.from_iterable(self._share.by_move.values())
         yield from self._entries.views[self._name].prepare(each.fault for each in steps if self._is_listed(each))
 

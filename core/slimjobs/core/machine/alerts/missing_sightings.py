@@ -2,7 +2,7 @@
 
 A job's `Summary` takes about a kilobyte, and an outage can leave work missing under 10,000 names. So only the first 200
 are kept, and those that are slow to read. Any other sighting is *abridged*: it has no summary and no text, and the
-job's work is read again whenever a step or a message needs more.
+job's work is read again whenever a step or a message needs more. Its row has no text either.
 """
 
 from __future__ import annotations

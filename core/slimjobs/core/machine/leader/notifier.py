@@ -16,13 +16,15 @@ A rate-limited webhook always gets one request at a time, and the next a second 
 For a webhook with `Job`, a request only renders the message, which may need the history. The notification is delivered
 by the record that enqueues the run. Such a webhook also gets one request at a time, which keeps its runs in order.
 It gets none while its job's share of the queue is full, and its deadlines count from the end of that wait.
+Its messages about faults are never given up, since a lost end would leave an incident open. `alerts.job_messages`
+bounds them instead.
 
 A paused copy sends nothing. Its notifications stay pending, and their deadlines count from its resumption.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import chain, islice, takewhile
 from typing import Final
 
@@ -236,6 +238,11 @@ class Notifier:
     def _is_held(self, receiver: _Receiver) -> bool:
         return receiver.is_share_full or self._journal.state.pools.is_paused_copy
 
+    def _may_be_given_up(self, queue: WebhookQueue) -> Iterable[tuple[NotificationId, bytes]]:
+        if queue.name not in self._jobs:
+            return queue.pending.items()
+        return ((key, each) for key, each in queue.pending.items() if not is_about_faults(each))
+
     def _results(self, _: Now) -> Iterator[Event]:
         for queue in self._journal.state.notifications.queues.values():
             receiver = self._receivers[queue.name]
@@ -252,7 +259,7 @@ class Notifier:
         for queue in state.notifications.queues.values():
             is_unknown = loaded is not None and queue.name not in loaded.names
             is_removed = is_unknown and queue.pending and queue.name not in webhooks_in_use(state)
-            for key, packed in queue.pending.items():
+            for key, packed in self._may_be_given_up(queue):
                 expires_at_ms = self._expires_at_ms(queue, packed)
                 if not is_removed and (expires_at_ms is None or now.wall_ms < expires_at_ms):
                     break
@@ -269,8 +276,14 @@ class Notifier:
     def _overflow(self, _: Now) -> Iterator[Event]:
         queues = self._journal.state.notifications.queues
         lengths = {name: _weight(queue.pending.values(), self._max_pending) for name, queue in queues.items()}
-        candidates = {name: _in_order_of_loss(queue) for name, queue in queues.items()}
-        while sum(lengths.values()) > self._max_pending:
+        total = sum(lengths.values())
+        if total <= self._max_pending:
+            return
+        losable = {name: dict(self._may_be_given_up(queue)) for name, queue in queues.items()}
+        lengths = {name: _weight(pending.values(), self._max_pending) for name, pending in losable.items()}
+        limit = self._max_pending - min(total - sum(lengths.values()), self._max_pending // 2)
+        candidates = {name: _in_order_of_loss(pending) for name, pending in losable.items()}
+        while sum(lengths.values()) > limit:
             name = max(lengths, key=lengths.__getitem__)
             key = next((key for key in candidates[name] if key not in self._receivers[name].in_flight), None)
             if key is None:
@@ -341,7 +354,7 @@ class Notifier:
         for queue in self._journal.state.notifications.queues.values():
             due += (queue.windows[definition] + SKIP_WINDOW_MS for definition in queue.held)
             in_flight = self._receivers[queue.name].in_flight if queue.name in self._receivers else ()
-            oldest = next((packed for key, packed in queue.pending.items() if key not in in_flight), None)
+            oldest = next((packed for key, packed in self._may_be_given_up(queue) if key not in in_flight), None)
             if oldest and (expires_at_ms := self._expires_at_ms(queue, oldest)) is not None:
                 due.append(expires_at_ms)
         return min(due, default=None)
@@ -357,10 +370,10 @@ class Notifier:
         return min(due, default=None)
 
 
-def _in_order_of_loss(queue: WebhookQueue) -> Iterator[NotificationId]:
+def _in_order_of_loss(pending: Mapping[NotificationId, bytes]) -> Iterator[NotificationId]:
     """Cancellations come first, so that a bulk action does not displace the outcomes of runs. Then the oldest do."""
-    yield from (key for key, each in queue.pending.items() if is_about_cancellation(each))
-    yield from (key for key, each in queue.pending.items() if not is_about_cancellation(each))
+    yield from (key for key, each in pending.items() if is_about_cancellation(each))
+    yield from (key for key, each in pending.items() if not is_about_cancellation(each))
 
 
 def _weight(pending: Collection[bytes], limit: int) -> int:

@@ -149,13 +149,6 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (f"{HELD_BACK}::test_new_leader_does_not_end_a_held_back_fault_of_which_it_has_yet_to_hear",),
     ),
     Mutant(
-        "alerts-mark-covers-later-runs-of-a-job-that-ends",
-        "core/machine/attention/workers.py",
-        "late.since if moment.pace.has_succeeded(queue) else 0",
-        "0",
-        (f"{LATE_WORK}::test_mark_of_a_job_that_has_succeeded_covers_no_later_run",),
-    ),
-    Mutant(
         "alerts-pool-with-a-hold-is-stalled",
         "core/machine/attention/waits.py",
         "if isinstance(slots, str) and count_holds(state, slots) > 0:",

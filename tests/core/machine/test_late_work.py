@@ -471,13 +471,17 @@ def test_scheduled_run_of_a_job_that_has_succeeded_cannot_be_marked():
     assert scene.faults() == LATE
 
 
-def test_mark_of_a_job_that_has_succeeded_covers_no_later_run():
-    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+def test_mark_covers_a_restarted_worker_until_its_job_succeeds_again():
+    scene = Scene()
     scene.succeed(scene.trigger())
     with_marked_worker(scene)
-    later = scene.trigger()
-    assert_fault_after(scene, DAY)
-    assert late(scene)[0].subject == run_id_text(later)
+    scene.send(commands.CancelRun(scene.active()[0], True))
+    scene.trigger()
+    scene.wait(3 * DAY)
+    assert scene.faults() == []
+    scene.succeed()
+    scene.trigger()
+    assert_fault_after(scene, 3 * DAY + DAY)
 
 
 @pytest.mark.parametrize("key", [None, "customer"])

@@ -1,8 +1,8 @@
 """The pauses and permanent workers that an operator has marked as intended. Alerts no longer send them.
 
-A mark is only the time of the dismissal, for one job and one kind of entry. It covers what was a day old at that time.
-So it follows an edited schedule, which keeps the start of its pause, and it covers no later pause. The mark of a worker
-ends when its job succeeds. If the job has never succeeded, it also covers later runs (see `attention.workers`).
+A mark is only the time of the dismissal, for one job and one kind of entry. It covers the pauses that were a day old
+at that time. So it follows an edited schedule, which keeps the start of its pause, and it covers no later pause. The
+mark of a worker also covers later runs, because a restarted worker is a new run. It ends when the job succeeds.
 """
 
 from __future__ import annotations
@@ -18,16 +18,20 @@ from slimjobs.projections.topic import mapping_table
 MIN_AGE_MS: Final = 86_400_000
 """Younger entries are not marked, so marking an old pause cannot hide a run that has just begun to hang."""
 
-WORKER: Final = "WorkLate"
+_WORKER: Final = "WorkLate"
 _PAUSED_SCHEDULE: Final = "SchedulePaused"
 
 TABLE: Final = mapping_table(119, tuple[str, dict[str, int]], lambda state: state.intended)
 
 
 def is_marked(state: State, job: str, kind: str, since: int) -> bool:
-    """Whether the job's entry of this kind, which began at `since` (Unix ms), is intended."""
+    """Whether the job's pause of this kind, which began at `since` (Unix ms), is intended."""
     marked_at = state.intended[job].get(kind) if job in state.intended else None
     return marked_at is not None and since + MIN_AGE_MS <= marked_at
+
+
+def is_worker(state: State, job: str) -> bool:
+    return _WORKER in state.intended.get(job, ())
 
 
 def mark(state: State, event: JobDismissed | NoticesDismissed) -> None:
@@ -44,7 +48,7 @@ def _drop_unused_names(state: State) -> None:
 
 
 def note_success(state: State, job: str) -> None:
-    _unmark(state, job, WORKER)
+    _unmark(state, job, _WORKER)
 
 
 def note_addition(state: State, event: ScheduleAdded) -> None:

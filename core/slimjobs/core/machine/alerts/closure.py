@@ -73,7 +73,7 @@ def _awaits_run(comparison: Comparison, row: ReportedFault) -> bool:
         is_given_up = given_up_folds.of_fault(state, row.job, row.key).count > 0
         is_decided = is_given_up or _has_new_missing_work(comparison, row) or _has_succeeded(state, row)
         return not is_decided and has_unfinished_runs(state, row.job)
-    if row.kind == AttentionKind.WORK_LATE and intended.is_marked(state, row.job, row.kind, 0):
+    if row.kind == AttentionKind.WORK_LATE and intended.is_worker(state, row.job):
         return False
     queue = state.queues[version.name]
     active = filter(None, map(state.active.get, queue.holders))
@@ -129,7 +129,7 @@ def closure(comparison: Comparison, fault: AnyFault) -> Closure | None:
             return _of_given_up(comparison, given_up)
         if _has_new_missing_work(comparison, fault):
             return Closure("the job has missing work", f"slimjobs missing {job}")
-    if fault.kind == AttentionKind.WORK_LATE and intended.is_marked(state, job, fault.kind, 0):
+    if fault.kind == AttentionKind.WORK_LATE and intended.is_worker(state, job):
         return Closure("it is marked as a permanent worker", history_command(job))
     return _unless_succeeded(state, fault)
 

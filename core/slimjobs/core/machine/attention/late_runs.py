@@ -38,7 +38,7 @@ def late_queued(moment: Moment, waits: Waits, queue: Queue, run: RunId, due_at: 
     queued = unpack_queued(moment.state.queued[run])
     late = _late_run(moment, queue, run, queued, _queued_since(moment, waits, run, due_at))
     if late is not None and queued.is_delayed and may_be_worker(moment, queue, run, queued):
-        return as_possible_worker(moment, queue, late, is_external=bool(queued.external))
+        return as_possible_worker(moment, late, is_external=bool(queued.external))
     return late
 
 

@@ -115,7 +115,7 @@ def _judge_unmet(
     else:
         late = _judge_time(moment, queue, schedule, since, run)
     if late is not None and may_restart_worker(moment, queue, schedule, unmet[-1], run):
-        return as_possible_worker(moment, queue, late)
+        return as_possible_worker(moment, late)
     return late
 
 

@@ -5,7 +5,7 @@ A worker looks like a hung run, so it becomes a fault like any other. `dismiss -
     Mon 09:00  a consumer is started
     Tue 09:00  a fault, whose remedy names that command
     Tue 09:30  Ada runs the command                       a notice, which no alert sends
-    Fri 12:00  she restarts the consumer                  the mark holds, since the job has never succeeded
+    Fri 12:00  she restarts the consumer                  the mark holds until a run of the job succeeds
 
 A run that waits for the worker's slot is judged like any queued run, and no mark covers it.
 """
@@ -28,13 +28,11 @@ WORKER_RESTART_MS: Final = DAY_MS
 """A worker that has stopped is expected to be restarted within this time. After that, its work is simply late."""
 
 
-def as_possible_worker(moment: Moment, queue: Queue, late: Late, *, is_external: bool = False) -> Late:
+def as_possible_worker(moment: Moment, late: Late, *, is_external: bool = False) -> Late:
     """It is a notice if it is marked, or if an external caller has started it, who could cause faults at will."""
     if not late.is_fault:
         return late
-    # A job that has succeeded normally ends. Its mark therefore covers only the runs that the operator has seen.
-    began_at = late.since if moment.pace.has_succeeded(queue) else 0
-    if intended.is_marked(moment.state, late.job, intended.WORKER, began_at):
+    if intended.is_worker(moment.state, late.job):
         return late._replace(is_fault=False)
     return late._replace(is_fault=not is_external, may_be_worker=True)
 

@@ -46,7 +46,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "receiver-exceeds-its-share",
         NOTIFIER,
-        "if receiver.is_share_full or now.monotonic_ns",
+        "if self._is_held(receiver) or now.monotonic_ns",
         "if now.monotonic_ns",
         (f"{RECEIVER_TESTS}::test_hanging_receiver_leaves_room_for_others_and_loses_nothing[bytes-job]",),
     ),

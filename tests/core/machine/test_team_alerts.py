@@ -8,7 +8,9 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.attention import findings
+from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.work import outage_folds
 from tests.core.machine.support.alert_scene import OUTAGE, AlertScene, counts, entries, failures, of, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
@@ -189,6 +191,14 @@ def test_late_job_names_only_the_blockers_that_the_team_may_see():
     for webhook in "ops", "both":
         [text] = (each["Text"] for each in entries(of(webhook, received), "Began") if each["Job"] == "billing-a")
         assert "data-a/" in text
+
+
+def test_notice_of_late_work_tells_the_team_which_run_it_is():
+    scene = company(jobs={"billing-a": replace(JOB, visibility=Visibility.PUBLIC)})
+    run = scene.trigger(job="billing-a", internal=False)
+    [notice] = entries(of("billing", scene.wait(DAY + 2 * HOUR)), "Notices")
+    assert run_id_text(run) in notice["Text"]
+    assert f"slimjobs cancel billing-a/{run_id_text(run)}" in notice["Remedy"]
 
 
 def test_outage_counts_only_the_teams_jobs_however_many_others_there_are(monkeypatch):

@@ -31,6 +31,11 @@ def failure_key(job: str) -> str:
     return f"RunFailed/{job}"
 
 
+def key_under_default(job: str) -> str:
+    """The key of a team's fault for the failed runs that `Default` has run under this name."""
+    return f"{failure_key(job)}/default"
+
+
 class FaultOutcome(enum.StrEnum):
     """How a fault has ended. It is resolved if its work was done, or if its pause or condition is gone."""
 

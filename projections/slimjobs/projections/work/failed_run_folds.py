@@ -170,6 +170,8 @@ def _join(state: State, name: str, work: RunWork, new: Failed) -> None:
         failed_names.add(state, work.event.job, identity.name_digest(work.event.job))
     if sum(each.length for each in state.failed_runs.values()) > MAX_FAILED_RUNS:
         longest = max(sorted(state.failed_runs), key=lambda each: state.failed_runs[each].length)
+        if longest == DEFAULT_DEFINITION and state.failed_runs[longest].length:
+            given_up_folds.note_under_default(state, (state.failed_runs[longest].at(0).name,))
         state.failed_runs[longest].count_oldest()
 
 
@@ -187,6 +189,7 @@ def take_over_from_default(state: State, name: str) -> None:
     for position in moved:
         state.failed_runs.setdefault(name, FailedRuns()).add(shared.at(position))
         due_times.move_entry(state, DEFAULT_DEFINITION, name, shared.at(position))
+    given_up_folds.note_under_default(state, {shared.at(each).name for each in moved})
     shared.remove(moved)
     given_up_folds.note(state, DEFAULT_DEFINITION, min(len(moved), 1), [NamedWork(GivenUp.UNKNOWN)])  # not resolved
     _drop_if_empty(state, DEFAULT_DEFINITION)
@@ -378,6 +381,8 @@ def _give_up_positions(state: State, name: str, positions: list[int], reason: Gi
         entries = map(row.at, positions)
         named = (NamedWork(reason, None if each.is_dropped else each.run, work=each.work) for each in entries)
         given_up_folds.note(state, name, len(positions), named)
+        if name == DEFAULT_DEFINITION:
+            given_up_folds.note_under_default(state, {row.at(each).name for each in positions})
         if positions and reason is not GivenUp.SUPERSEDED:  # if any success counts, that success is a recovery
             _drop_recoveries(state, name, {row.at(each).name for each in positions})
         if reason is GivenUp.DISMISSED:  # the history has the dismissal

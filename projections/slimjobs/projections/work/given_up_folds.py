@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from itertools import islice
 from typing import Final
 
-from slimjobs.eventlog.events.faults import FaultsChanged, failure_key
+from slimjobs.eventlog.events.faults import FaultsChanged, failure_key, key_under_default
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.projections.definitions.chains import Link
 from slimjobs.projections.notifications.health import HOLD_BACK_LEVEL
@@ -40,6 +40,13 @@ def note(state: State, job: str, count: int, named: Iterable[NamedWork], *, is_m
         new = [each for each in first if each.run is None or all(each.run != known.run for known in row.named)]
         row.count += count - (len(first) - len(new))
         row.named = (*row.named, *new)[:MAX_NAMED]
+
+
+def note_under_default(state: State, name_digests: Container[bytes]) -> None:
+    """Work of these names leaves the list of `Default` although it is not done. So their teams' faults are closed."""
+    for job, digest in state.failed_names.items():
+        if digest in name_digests and state.faults.awaits_end(job, key_under_default(job)):
+            _add_unknown(state.given_up.setdefault(key_under_default(job), GivenUpWork(job)))
 
 
 def awaits_recovery(state: State, job: str) -> bool:

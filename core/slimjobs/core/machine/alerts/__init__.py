@@ -19,7 +19,7 @@ leader repeats nothing. `leader.notifier` delivers the messages.
    remember anything outside the state. A node without such a webhook imports nothing else.
 2. `finder` turns each present fault into a *sighting*, with a key that identifies it (`sightings`).
    `missing_sightings` bounds their memory, and `problems` removes users' input from a node's problems. `held_up` adds
-   the jobs that wait for another team's fault.
+   the jobs that wait for another team's fault, and `names_under_default` a team's share of the fault of `Default`.
 3. `changes` reads the sightings (`survey`), and decides for each fault whether it begins, goes on, ends or is held back
    (`steps`). `known_faults` has the rules for faults with a row, with `holding` and `growth`, and `new_faults` for the
    others. `audience` decides which webhooks get each fault.

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.problems import alert_subject
-from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting, fault_key
+from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting, fault_key, is_under_default
 from slimjobs.core.machine.attention.undefined_names import RESTRICTIONS_OF_QUEUE, waits_for_restricted_default
 from slimjobs.core.machine.inputs import WebhooksLoaded
 from slimjobs.core.machine.problems.kinds import ProblemKind
@@ -92,6 +92,8 @@ class Audience:
             return False
         if subscriber.job and fault in self._relay_faults:
             return False
+        if is_under_default(fault):
+            return viewer.covers(fault.job) and not viewer.covers(DEFAULT_DEFINITION)
         if isinstance(fault, Sighting) and fault.is_for is not None:
             return fault.is_for(viewer)
         if isinstance(fault, ReportedFault) and fault.kind == AttentionKind.WORK_HELD_UP:

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import chain
 from math import inf
 from typing import Final
 
@@ -27,6 +28,7 @@ from slimjobs.core.machine.alerts.audience import Audience, Subscriber
 from slimjobs.core.machine.alerts.growth import has_doubled
 from slimjobs.core.machine.alerts.held_up import with_held_up_work
 from slimjobs.core.machine.alerts.known_faults import forgotten_at, next_step, released, step_in_daily_message
+from slimjobs.core.machine.alerts.names_under_default import names_under_default
 from slimjobs.core.machine.alerts.new_faults import NewFaults
 from slimjobs.core.machine.alerts.sightings import Sighting
 from slimjobs.core.machine.alerts.steps import VISITS_PER_TEXT, Comparison, Move, Step
@@ -102,7 +104,8 @@ class Changes(msgspec.Struct):
 def compare(comparison: Comparison, audience: Audience, sightings: Iterable[Sighting | None]) -> Steps[Changes]:
     """What the messages would say now. `Changes.message_at` tells whether to send them."""
     yield from audience.prepare(comparison.budget)
-    changes = Changes((yield from survey_of(comparison, audience, with_held_up_work(comparison, audience, sightings))))
+    sightings = chain(with_held_up_work(comparison, audience, sightings), names_under_default(comparison, audience))
+    changes = Changes((yield from survey_of(comparison, audience, sightings)))
     yield from _add_known_faults(comparison, audience, changes)
     yield from _add_new_faults(comparison, audience, changes)
     yield from _release_held_faults(comparison, changes)

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.held_up import is_chain_busy
-from slimjobs.core.machine.alerts.sightings import AnyFault, fault_key, is_missing_work
+from slimjobs.core.machine.alerts.sightings import AnyFault, fault_key, is_missing_work, is_under_default
 from slimjobs.core.machine.alerts.steps import Comparison
 from slimjobs.core.machine.attention.remedies import make_up, retry_command
 from slimjobs.eventlog.events.faults import ReportedFault, failure_key
@@ -117,6 +117,8 @@ def closure(comparison: Comparison, fault: AnyFault) -> Closure | None:
     job = fault.job
     if is_missing_work(fault):
         return _of_missing_work(comparison, fault)
+    if is_under_default(fault) and given_up_folds.of_fault(state, job, fault.key).count:
+        return Closure(_REASONS[GivenUp.UNKNOWN], history_command(job))
     if fault.kind == AttentionKind.WORK_HELD_UP:
         return _of_held_up_work(comparison, fault)
     if not job or fault.kind not in _KINDS_THAT_NEED_A_SUCCESS:

@@ -17,14 +17,15 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.machine.alerts.closure import closure, history_command
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH
-from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting, is_missing_work
+from slimjobs.core.machine.alerts.sightings import AnyFault, Sighting, is_missing_work, is_under_default
 from slimjobs.core.machine.alerts.steps import Comparison
 from slimjobs.core.machine.attention.missing_fault import lacks_all_input, repeat_command
-from slimjobs.eventlog.events.faults import Fault, FaultOutcome, ReportedFault
+from slimjobs.eventlog.events.faults import Fault, FaultOutcome, ReportedFault, key_under_default
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.notifications.parameters import aliases_to_send
+from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.work import given_up_folds
 
 _KINDS_WITH_RUN_PAGE: Final = (
@@ -117,11 +118,12 @@ class FaultDescriber:
             deadline=described.deadline,
         )
         runs = [subject, *(each.run for each in (missing.latest if missing else ()))]
-        return self._with_last_failure(entry, runs) if is_missing_work(fault) else entry
+        return self._with_last_failure(entry, runs) if is_missing_work(fault) or is_under_default(fault) else entry
 
     def _with_last_failure(self, entry: Fault, runs: Collection[RunId | None]) -> Fault:
         """Adds the cause, if the job's last failure is among these runs. The state has only the details of that one."""
-        failures = self._state.faults.failures.get(entry.job)
+        name = DEFAULT_DEFINITION if entry.key == key_under_default(entry.job) else entry.job
+        failures = self._state.faults.failures.get(name)
         if failures is None or failures.last.run not in runs:
             return entry
         run = failures.last

@@ -81,7 +81,7 @@ class MessageWriter:
         to_urls = {}
         for name, share in self._changes.shares.items():
             once = self._notices_sent_once(share.subscriber)
-            lasting = self._lasting_notices(name)
+            lasting = yield from self._lasting_notices(name)
             yield from self._comparison.budget.spend(sum(len(each.skipped) for each in self._outages))
             yield from self._comparison.budget.spend(VISITS_PER_TEXT * (len(once) + len(lasting.listed)))
             if name in self._jobs:
@@ -117,11 +117,12 @@ class MessageWriter:
             notices += warning_notices(self._state, self.warnings, self._entries.audience, subscriber)
         return notices
 
-    def _lasting_notices(self, webhook: str) -> FaultList:
+    def _lasting_notices(self, webhook: str) -> Steps[FaultList]:
         if webhook not in self._changes.daily:
             return FaultList()
         shortlist = self._changes.survey.notices[webhook]
         named = faults_to_name(shortlist.kept, (), _importance_of_open)
+        yield from self._entries.views[webhook].prepare(named)
         return FaultList(shortlist.total, tuple(map(self._entries.views[webhook].open_fault, named)))
 
     def _message_for_url(self, share: Share, notices: FaultList) -> Steps[FaultMessageQueued | None]:

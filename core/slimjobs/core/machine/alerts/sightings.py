@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
-from slimjobs.eventlog.events.faults import FailedRun, ReportedFault, failure_key
+from slimjobs.eventlog.events.faults import FailedRun, ReportedFault, failure_key, key_under_default
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.utc import utc_offset_seconds
@@ -72,6 +72,11 @@ AnyFault = Sighting | ReportedFault
 def is_missing_work(fault: AnyFault) -> bool:
     """Its kind is `ScheduleSkipped` while no run has failed."""
     return fault.key == failure_key(fault.job)
+
+
+def is_under_default(fault: AnyFault) -> bool:
+    """See `names_under_default`."""
+    return fault.key == key_under_default(fault.job)
 
 
 def fault_key(kind: str, job: str = "", subject: str = "") -> str:

@@ -51,13 +51,16 @@ def test_missed_deadline_causes_one_message_and_no_election(tmp_path, customers,
         client = nodes.leader().client
         for number in range(customers):
             client.set_schedule("report", f"customer-{number}", "0 14 * * *", args=[str(number)])
+
+        nodes.stop()  # a leader whose clock jumps would hand over
+        deadline = (time.time() + shift) // 86_400 * 86_400 + 14 * 3600 + 60
+        clock.shift(shift := deadline - 90 - time.time())
+        nodes.start().ready()
         for each in nodes:
             stack.enter_context(processor_limit(each.pid, MILLICORES))
-        nodes.settle()
         term = nodes.view()["Term"]
-        deadline = (time.time() + shift) // 86_400 * 86_400 + 14 * 3600 + 60
-        clock.shift(shift := deadline - 65 - time.time())
-        time.sleep(65 + PROMISED_SECONDS + 30)  # a second message would come a minute after the first
+        assert time.time() + shift < deadline
+        time.sleep(deadline + PROMISED_SECONDS + 10 - time.time() - shift)
 
         assert nodes.view()["Term"] == term
         [fault] = [each for each in nodes.leader().client.attention() if each.is_fault]

@@ -88,6 +88,7 @@ TEAMS = [f"team{number}" for number in range(16)]
 PATTERNS = {
     "own jobs": {team: (f"{team}-*",) for team in TEAMS},
     "all jobs": {team: ("team*", f"{team}-*") for team in TEAMS},
+    "many patterns": {team: tuple(f"{team}-*{number}" for number in range(20)) for team in TEAMS},
 }
 ONE_WEBHOOK = {160: 42_422, 960: 88_832}
 """By the number of jobs: the lines of the longest turn with one webhook, before webhooks could have patterns."""

@@ -52,11 +52,13 @@ class Audience:
             name: Subscriber(name, _viewer(loaded.fault_patterns.get(name)), lines, loaded.jobs.get(name, ""))
             for name, lines in sorted(loaded.faults.items())
         }
-
-    @property
-    def visits_per_fault(self) -> int:
+        self.visits_per_fault = 1 + sum(map(self._count_patterns, self.subscribers.values())) // 2
         """What a call of `of` costs (see `stepping`)."""
-        return 1 + len(self.subscribers) // 2
+
+    @staticmethod
+    def _count_patterns(subscriber: Subscriber) -> int:
+        grant = subscriber.viewer.grant
+        return 1 if grant is None else len(grant.jobs)
 
     def prepare(self, budget: StepBudget) -> Steps[None]:
         """Does in steps what would make the first call of `of` for a pause long."""
@@ -65,7 +67,7 @@ class Audience:
                 self._waiting_for_default.add(subscriber.name)
             if self._state.pools.pauses and not subscriber.viewer.is_admin:
                 self._pools_of(subscriber)
-                yield from budget.spend(len(self._state.queues))
+                yield from budget.spend(len(self._state.queues) * self._count_patterns(subscriber))
 
     def of(self, fault: AnyFault) -> tuple[str, ...]:
         """The names of the webhooks that get this fault or notice."""

@@ -30,7 +30,7 @@ def test_every_configuration_in_the_manual_is_valid_and_passes():
     for page in REPOSITORY.glob("docs/**/*.md"):
         blocks = [each["text"] for each in BLOCK.finditer(read(page)) if each["language"] in ("yaml", "json", "jsonc")]
         found = [text for text in blocks if re.search(section, text)]
-        examples += [found] if page.stem == "jobs-in-git" else [[text] for text in found]
+        examples += [found] if page.stem in ("jobs-in-git", "three-teams") else [[text] for text in found]
     assert len(examples) > 25
     for files in examples:
         texts = [ConfigurationText(each, may_be_yaml=True) for each in files]

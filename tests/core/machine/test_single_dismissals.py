@@ -30,7 +30,7 @@ def test_alert_is_closed_when_the_last_failing_customer_is_dismissed(job, by_run
     scene.wait(60)
     for customer, run in failed.items():
         assert scene.ends() == []
-        assert scene.state.health.of("dump").failing == ("dump",)
+        assert [each.kind for each in scene.entries() if each.is_fault] == ["RunFailed"]
         scene.send(commands.DismissRun("dump", run, internal=True) if by_run else dismiss_schedule(customer))
     [(outcome, text)] = scene.ends()
     assert outcome == "Closed"

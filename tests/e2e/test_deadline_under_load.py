@@ -10,13 +10,16 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.e2e.support.cgroups import POD_MIB, processor_limit
+from tests.e2e.support.cgroups import processor_limit
 from tests.e2e.support.image_environment import image_environment
 from tests.support.clocks import MovableClock, seconds_to_midday
 from tests.support.clusters import Cluster
 from tests.support.mock_server import MockHandler, MockServer
 
 MILLICORES = 400
+MEMORY_MIB = 96
+"""The default pod holds 8,000 customers. It would refuse some of these runs, and report that as a second fault."""
+
 PROMISED_SECONDS = 120
 REPORT = {"Command": ["sleep", "1"], "DoneBy": "14:01", "CatchUpSeconds": 7 * 86_400}
 """The reports go on succeeding after the deadline, so the leader has something new to compare at each look."""
@@ -40,7 +43,7 @@ def test_missed_deadline_causes_one_message_and_no_election(tmp_path, customers,
         settings = {
             "SlimFaas__JobsConfiguration": json.dumps(jobs),
             "SlimFaas__MaxSchedulesPerJob": customers,
-            "SlimFaas__MaxMemoryBytes": f"{POD_MIB}Mi",
+            "SlimFaas__MaxMemoryBytes": f"{MEMORY_MIB}Mi",
             "SlimData__ElectionMilliseconds": "",  # the default
             **image_environment(),
             **clock.environment,

@@ -98,7 +98,7 @@ def test_report_that_is_moved_into_the_past_is_made_up_once(simulation, reports)
     reports.subscribe(17, 8, "UTC")
     reports.subscribe(17, 8, "UTC")
     simulation.advance(timedelta(days=1))
-    assert started(simulation) == [("17", "01 08:00"), ("17", "02 08:00")]
+    assert started(simulation) == [("17", "01 08:30"), ("17", "02 08:00")]  # the first is for the edit's time
 
 
 def test_subscription_that_is_cancelled_from_next_month_ends_and_can_be_renewed(simulation, reports):

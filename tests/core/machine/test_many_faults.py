@@ -116,6 +116,7 @@ def test_work_that_is_given_up_between_two_records_is_not_called_resolved():
 
 
 @pytest.mark.parametrize("returns", [False, True])
+@pytest.mark.slow_after(1)
 def test_job_that_is_behind_hears_of_everything_later_and_delays_no_other_webhook(monkeypatch, returns):
     monkeypatch.setattr(messages, "NOTIFICATION_BYTES", 1)  # the job has room for about ten faults
     scene = company()
@@ -147,6 +148,7 @@ def test_job_that_is_behind_hears_of_everything_later_and_delays_no_other_webhoo
 
 @pytest.mark.parametrize("level", [11, 12])
 @pytest.mark.parametrize("repaired", [0, 2])
+@pytest.mark.slow_after(1)
 def test_faults_that_an_older_release_has_only_counted_do_not_begin_again(level, repaired):
     scene = AlertScene(jobs={**JOBS, "billing": JOB}, event_level=level)
     fail_all(scene)

@@ -206,6 +206,7 @@ def test_day_of_a_pause_gets_its_new_time():
 @pytest.mark.parametrize("hour", range(1, 24, 3))
 @pytest.mark.parametrize("zones", [("Pacific/Kiritimati", "Pacific/Niue"), ("Pacific/Niue", "Pacific/Kiritimati")])
 @pytest.mark.parametrize("times", [("30 0 * * *", "30 23 * * *"), ("30 23 * * *", "10 0 * * *")])
+@pytest.mark.slow_after(4)
 def test_move_across_the_date_line_gives_each_day_one_run(hour, zones, times):
     scene = CatchUpScene(())
     moved(scene, times[0], zones[0])

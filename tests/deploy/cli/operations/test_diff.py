@@ -321,6 +321,7 @@ def test_time_that_a_paused_schedule_passes_over_is_announced_and_can_be_made_up
         lambda customer, version: {"Environments": [{"Name": "A", "Value": version}, {"Name": "B", "Value": customer}]},
     ],
 )
+@pytest.mark.slow_after(2)
 def test_pause_is_announced_for_its_own_customer_among_schedules_with_the_same_times(input_of, staying):
     def jobs(version, *customers):
         job = {"Command": ["./report"], "Parameters": {"CUSTOMER": {}, "VERSION": {}}}

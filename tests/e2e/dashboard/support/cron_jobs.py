@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
+from tests.e2e.dashboard.support.jobs import post
 from tests.e2e.dashboard.support.past import DAY, HOUR, MINUTE, SECOND, START_MS, TOKEN, made_up_past, node_at
 
 PAST_MS = 4 * DAY
@@ -54,7 +55,7 @@ KINDS = [
     Kind("expire-trials", DAY, "Ends trial accounts after 14 days.", "panic: runtime error: index out of range [0]"),
 ]  # fmt: skip
 REMOVED = Kind("legacy-export", 6 * HOUR, "Uploads orders to the old shop.", "ftp: Login incorrect.", True)
-"""This job is removed when the node starts."""
+"""This job is removed when the node starts. Its missing work is dismissed, or it would stay a fault."""
 
 
 def kinds_by_name(count):
@@ -105,6 +106,7 @@ def cron_jobs(directory, count, *, all_failing=False, past_ms=PAST_MS):
             add_runs(past, schedule, kind, all_failing or kind.is_failing)
     with node_at(directory, configuration(kinds), START_MS) as node:
         node.ready(900).settle(900)
+        post(node, f"/queues/{REMOVED.name}/dismiss")
         yield node
 
 

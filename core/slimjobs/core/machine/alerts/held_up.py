@@ -52,9 +52,9 @@ def with_held_up_work(
         found = [] if whole is None else list(_waiting_jobs(state, whole))
         if not found:
             continue
-        told = audience.of(sighting)
+        receivers = audience.of(sighting)
         for stoppage, job in found:
-            others = (viewer for name, viewer in teams.items() if name not in told and viewer.covers(job))
+            others = (viewer for name, viewer in teams.items() if name not in receivers and viewer.covers(job))
             if viewers := frozenset(each for each in others if not each.covers(stoppage.job)):
                 cause = _Cause(stoppage.since, sighting.due_at, viewers)
                 causes.setdefault((job, sighting.is_notice), []).append(cause)

@@ -3,8 +3,8 @@
     09:00  `dump` fails                      the webhook `pager` starts its job `page`
     09:01  `page` fails: PagerDuty is down   only the webhooks with a URL hear of that
 
-A second receiving job is not told either: if both fail, each would start the other. It is imported only when a webhook
-has both `Job` and `Faults`.
+A second receiving job does not get that fault either: if both fail, each would start the other. A node imports this
+module only when a webhook has both `Job` and `Faults`.
 """
 
 from __future__ import annotations

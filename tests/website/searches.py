@@ -82,7 +82,7 @@ SEARCHES = {
     "timezone": ["reference/schedules#row-timezone", "reference/settings#row-slimfaas-jobdefaulttimezone"],
     "node selector": ["operations/kubernetes#pods-of-jobs", "reference/jobs#row-podtemplate"],
     "run once at a specific time": ["reference/queues#run-once-at-a-specific-time"],
-    "backfill": ["reference/missing-work-rules#a-period", "recipes/missed-month"],
+    "backfill": ["reference/past-times#a-period", "recipes/missed-month"],
     "slack notification": ["recipes/alert"],
     "suspend a schedule": ["reference/schedules#pause-or-suspend-a-schedule"],
     "retry failed job": [

@@ -477,7 +477,7 @@ class Settings:
     check_peer_addresses: bool | None = setting(
         "SlimData__CheckPeerAddresses",
         kinds.optional(kinds.BOOLEAN),
-        EnvironmentDefault("true, but false in a cluster that is older than this setting", lambda _, __: ""),
+        EnvironmentDefault("as when the cluster was founded; true for a new one", lambda _, __: ""),
         "without TLS, accept a peer only from its own address, and on this machine only as the same user",
     )
     refuses_container_jobs: bool = True

@@ -2,6 +2,8 @@
 
 A parsed text takes about twenty times its size, so only one is kept at a time. The references between names are checked
 when all are read. A text with such an error is parsed again, to find its line.
+
+A reload parses only the texts that have changed. It takes the others' declarations from the previous configuration.
 """
 
 from __future__ import annotations
@@ -12,7 +14,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from slimjobs.core.configuration.document.definitions import BUILT_IN_DEFAULT, read_definition
-from slimjobs.core.configuration.document.empty_args import without_needless_mark
+from slimjobs.core.configuration.document.empty_args import EMPTY_ARGS, without_needless_mark
 from slimjobs.core.configuration.document.groups import group_errors
 from slimjobs.core.configuration.document.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.configuration.document.services import Service, read_service
@@ -80,6 +82,14 @@ BLANK: Final = "the configuration is empty; to configure no jobs, use {}"
 MISNAMED_YAML: Final = "this is YAML, which is read only from a file whose name ends in .yaml or .yml"
 
 
+class TextOutline(NamedTuple):
+    """What a valid text declares. The values are in the configuration, so keeping an outline takes little memory."""
+
+    size: int
+    names: tuple[tuple[str, ...], ...]
+    """The names in each section, in the order of `_SECTION_READERS`."""
+
+
 class ConfigurationResult(msgspec.Struct, frozen=True):
     """The configuration, or None and every problem in the order of the text.
 
@@ -89,6 +99,8 @@ class ConfigurationResult(msgspec.Struct, frozen=True):
     configuration: Configuration | None
     problems: tuple[ConfigurationProblem, ...] = ()
     advice: tuple[ConfigurationProblem, ...] = ()
+    outlines: Mapping[bytes, TextOutline] = {}
+    """By their digests, the texts that a later `read_texts` need not parse."""
 
     @classmethod
     def failure(cls, text: str) -> ConfigurationResult:
@@ -101,11 +113,16 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
     return read_texts([ConfigurationText(source)])
 
 
-def read_texts(texts: Sequence[ConfigurationText], reserve: ReserveMemory = reserve_nothing) -> ConfigurationResult:
-    """Read the configuration that these texts make up together."""
+def read_texts(
+    texts: Sequence[ConfigurationText],
+    reserve: ReserveMemory = reserve_nothing,
+    previous: ConfigurationResult | None = None,
+) -> ConfigurationResult:
+    """Read the configuration that these texts make up together. The result does not depend on `previous`."""
     collector = _Collector(reserve)
     for text in texts:
-        collector.add(text)
+        if previous is None or not collector.reuse(text, previous):
+            collector.add(text)
         if collector.size > MAX_CHARACTERS:
             break
     return collector.finish()
@@ -132,6 +149,26 @@ class _Collector:
         self._advice: list[ConfigurationProblem] = []
         self._unlisted = 0
         self._knows_all_names = True
+        self._outlines: dict[bytes, TextOutline] = {}
+
+    def reuse(self, text: ConfigurationText, previous: ConfigurationResult) -> bool:
+        """Take an unchanged text's declarations from the previous result. False if the text must be parsed."""
+        digest = text.digest()
+        outline = previous.outlines.get(digest)
+        if outline is None or previous.configuration is None or self.size + outline.size > MAX_CHARACTERS:
+            return False
+        keys = [
+            (section, name) for section, names in zip(_SECTION_READERS, outline.names, strict=True) for name in names
+        ]
+        if any(key in self._origins for key in keys):
+            return False  # the error needs a line
+        values = _sections_of(previous.configuration)
+        for section, name in keys:
+            self._origins[section, name] = text
+            self._sections[section][name] = values[section][name]
+        self.size += outline.size
+        self._outlines[digest] = outline
+        return True
 
     def add(self, text: ConfigurationText) -> None:
         document = text.parse(self._reserve)
@@ -140,8 +177,13 @@ class _Collector:
             document.problems, document.unlisted = [ConfigurationProblem("$", 0, 0, error)], 0
         else:
             sections = JsonObject(document.root, KEYS, IGNORED_KEYS)
+            declared: dict[str, dict[str, Any]] = {section: {} for section in _SECTION_READERS}
             for section, location in sections.members.items():
-                self._declare(text, section, location, sections.get(section, _SECTION_READERS[section]) or {})
+                declared[section] = sections.get(section, _SECTION_READERS[section]) or {}
+                self._declare(text, section, location, declared[section])
+            # The configuration keeps neither advice nor a mark that another text's job makes needless.
+            if not document.advice and not _has_empty_args(declared["Schedules"]):
+                self._outlines[text.digest()] = TextOutline(document.size, tuple(map(tuple, declared.values())))
         self._knows_all_names &= not error and isinstance(document.root.value, JsonMembers)
         self._add_problems(text, document.problems, document.unlisted)
         advice = document.advice[: MAX_PROBLEMS - len(self._advice)]
@@ -190,7 +232,7 @@ class _Collector:
         )
         if problems:
             return ConfigurationResult(None, tuple(problems))
-        return ConfigurationResult(configuration, advice=tuple(self._advice))
+        return ConfigurationResult(configuration, advice=tuple(self._advice), outlines=self._outlines)
 
     def _report_name_errors(self) -> None:
         by_text: dict[ConfigurationText, list[_NameError]] = {}
@@ -204,6 +246,20 @@ class _Collector:
                 if (location := _find(document.root, error.section, *error.path)) is not None:
                     location.error(error.text)
             self._add_problems(text, document.problems, len(errors[MAX_PROBLEMS:]))
+
+
+def _sections_of(configuration: Configuration) -> Mapping[str, Mapping[str, Any]]:
+    return {
+        "Configurations": configuration.definitions,
+        "Schedules": configuration.schedules,
+        "Dependencies": configuration.services,
+        "Webhooks": configuration.webhooks,
+        "Pools": configuration.pools,
+    }
+
+
+def _has_empty_args(schedules: Mapping[str, tuple[DeclaredSchedule, ...]]) -> bool:
+    return any(each.overrides.args == EMPTY_ARGS for declared in schedules.values() for each in declared)
 
 
 def _for_job(schedule: DeclaredSchedule, job: Definition | None) -> DeclaredSchedule:

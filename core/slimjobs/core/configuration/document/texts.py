@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from hashlib import blake2b
 from typing import Final, NamedTuple
 
 from slimjobs.core.json.memory_cost import Shape, cost, widening
@@ -32,6 +33,12 @@ class ConfigurationText(NamedTuple):
     content: str | bytes
     name: str = ""
     may_be_yaml: bool = False
+
+    def digest(self) -> bytes:
+        """A short value that is equal only for equal texts."""
+        digest = blake2b(repr((self.name, self.may_be_yaml)).encode(), digest_size=16)
+        digest.update(self.content if isinstance(self.content, bytes) else self.content.encode(errors="surrogatepass"))
+        return digest.digest()
 
     def parse(self, reserve: ReserveMemory = reserve_nothing) -> RelaxedDocument:
         """The parsed text. Afterwards, the memory to read its values is reserved."""

@@ -27,6 +27,7 @@ from slimjobs.core.node.configuration.files import (
     advice_about,
     texts_at,
 )
+from slimjobs.core.node.configuration.folder_watch import FolderWatch
 
 POLL_SECONDS: Final = 1.0
 
@@ -57,6 +58,8 @@ class ConfigurationSource:
         self._refuses_container_jobs = refuses_container_jobs
         self._enforces_resources: Callable[[], bool] = lambda: False
         self._loaded_digest = self._last_digest = b""
+        self._last_valid: ConfigurationResult | None = None
+        self._watch = FolderWatch(file)
 
     @classmethod
     def of(cls, settings: Settings) -> ConfigurationSource:
@@ -90,6 +93,8 @@ class ConfigurationSource:
 
         Blocks on the disk: call it in a thread. `reserve` may raise `ConfigurationTooLarge`.
         """
+        if not self._watch.needs_read():
+            return False
         texts: list[ConfigurationText] = []
         error, lacks_memory = "", False
         try:
@@ -98,6 +103,7 @@ class ConfigurationSource:
             error, lacks_memory = str(unreadable), isinstance(unreadable, ConfigurationTooLarge)
         digest = _digest(texts, error)
         is_repeated, self._last_digest = digest == self._last_digest, digest
+        self._watch.note_read(len(texts), is_repeated=is_repeated)
         if digest == self._loaded_digest or (not is_repeated and self._needs_two_reads()):
             return False
         self._loaded_digest = digest
@@ -109,6 +115,7 @@ class ConfigurationSource:
         self.advice = [] if result.problems else advice_about(self.file, result)
         if result.configuration is not None:
             self.configuration = result.configuration
+            self._last_valid = result
             self._find_warnings(result.configuration)
         return True
 
@@ -130,11 +137,12 @@ class ConfigurationSource:
     def retry(self) -> None:
         """Make the next `reload` load the content even if it has not changed."""
         self._loaded_digest = b""
+        self._watch = FolderWatch(self.file)
 
     def _read(self, texts: list[ConfigurationText], reserve: ReserveMemory) -> ConfigurationResult:
         if self.is_absent:
             return ConfigurationResult(EMPTY)
-        result = read_texts(texts, lambda name, size: reserve(name or self.name, size))
+        result = read_texts(texts, lambda name, size: reserve(name or self.name, size), self._last_valid)
         if result.configuration is None:
             return result
         previous, largest = self.configuration or EMPTY, max(texts, key=lambda text: len(text.content))
@@ -152,7 +160,6 @@ class ConfigurationSource:
 
 def _digest(texts: list[ConfigurationText], error: str) -> bytes:
     digest = blake2b(error.encode())
-    for content, name, _ in texts:
-        digest.update(f"{name}\0{len(content)}\0".encode())
-        digest.update(content if isinstance(content, bytes) else content.encode(errors="surrogatepass"))
+    for text in texts:
+        digest.update(text.digest())
     return digest.digest()

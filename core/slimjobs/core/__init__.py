@@ -9,7 +9,7 @@ outside world is returned as values. So the simulator runs the same logic as a r
 - `redaction`: withholds from a caller what an orchestrator's message or a reason to wait may reveal
 - `terminal_text`: a job's output without colours and progress bars
 - `text_encoding`: the encodings of files and request bodies
-- `failure_words`: says why a run failed, for the command line and the list of missing work
+- `failure_words`, `error_lines`: say why a run failed, and find the error in its output
 - `visible_text`: spells out invisible characters in error messages
 - `decide/`: turns the state and a command into events or a refusal
 - `supervisor/`: compares desired and observed objects, and plans effects

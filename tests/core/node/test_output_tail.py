@@ -61,3 +61,11 @@ async def test_stalled_read_times_out(autojump_clock):
 async def test_only_unavailable_output_is_retried(error, may_retry):
     result = await read_output_tail(Written(b"not the end", error), REQUEST)
     assert (result.output, result.error, result.may_retry) == (b"", "why", may_retry)
+
+
+async def test_message_before_a_long_stack_is_kept():
+    content = b"java.io.IOException: no room\n" + b"\tat Export.write(Export.java:7)\n" * 1024
+    result = await read_output_tail(Written(content), ReadOutput(RunId(bytes(10)), "job", "job-1", "uid", 1, 4096))
+    assert result.output.startswith(b"java.io.IOException: no room\n")
+    assert len(result.output) <= 4096
+    assert result.truncated

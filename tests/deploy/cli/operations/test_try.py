@@ -226,3 +226,59 @@ def test_closed_pipe_does_not_cut_the_job_short(held):
         command.stdout.close()
         held.release()
         assert (command.wait(HANG_SECONDS), Path("finished").exists()) == (1, True)
+
+
+NEEDS_DAY = {"report": shell('set -u; echo "$SLIMFAAS_SCHEDULED_DATE $SLIMFAAS_SCHEDULED_AT"')}
+MONDAYS = {"Schedule": "30 2 * * MON", "TimeZone": "Europe/Paris"}
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("scratch")
+@pytest.mark.parametrize(
+    ("schedules", "day", "time"),
+    [
+        ([MONDAYS], "2026-03-02", "2026-03-02T01:30:00Z"),
+        ([MONDAYS, {"Schedule": "0 */6 * * *", "TimeZone": "Asia/Tokyo"}], "2026-03-02", "2026-03-01T15:00:00Z"),
+        ([MONDAYS, {"Schedule": "0 9 * * *", "NotBefore": "2200-01-01"}], "2026-03-03", "2026-03-03T09:00:00Z"),
+        ([{"Schedule": "30 2 * * *", "TimeZone": "Europe/Paris"}], "2026-03-29", "2026-03-29T01:00:00Z"),
+        ([], "2026-03-02", "2026-03-02T00:00:00Z"),
+    ],
+    ids=["zone", "several schedules", "before its first day", "clocks skip the time", "no schedule"],
+)
+def test_day_gives_the_job_its_date_and_first_due_time(schedules, day, time):
+    write(NEEDS_DAY, Schedules={"report": schedules})
+    result = slimjobs_in_process("try", "--day", day, "jobs.json", "report")
+    assert (result.returncode, result.stdout) == (0, f"{day} {time}\n"), result.stderr
+    assert f"SLIMFAAS_SCHEDULED_AT={time}" in result.stderr
+
+
+@pytest.mark.usefixtures("scratch")
+@pytest.mark.parametrize(
+    ("day", "words"),
+    [
+        ("2026-03-01", "not due on 2026-03-01, a Sunday; the last day before it with a due time is 2026-02-23"),
+        ("2206-03-03", "has not begun yet"),
+        ("2026-02-30", "is not a valid day"),
+        ("yesterday", "is not a valid day"),
+        ("0001-01-01", "the year must be"),
+    ],
+)
+def test_wrong_day_is_refused_before_the_job_runs(day, words):
+    write(NEEDS_DAY, Schedules={"report": [MONDAYS]})
+    result = slimjobs_in_process("try", "--day", day, "jobs.json", "report")
+    assert (result.returncode, result.stdout) == (2, "")
+    assert words in result.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("scratch")
+@pytest.mark.parametrize(
+    ("schedules", "options", "is_advised"),
+    [([MONDAYS], (), True), ([MONDAYS], ("--day", "2026-03-02"), False), ([], (), False)],
+)
+def test_failure_of_a_scheduled_job_without_a_day_advises_one(schedules, options, is_advised):
+    write({"report": shell("exit 3")}, Schedules={"report": schedules})
+    result = slimjobs_in_process("try", *options, "jobs.json", "report")
+    assert result.returncode == 1
+    assert "exit 3" in result.stderr
+    assert ("add --day DATE" in result.stderr) == is_advised

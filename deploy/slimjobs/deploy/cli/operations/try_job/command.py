@@ -3,25 +3,35 @@
 from __future__ import annotations
 
 import signal
+import time
 from collections.abc import Sequence
 from contextlib import suppress
+from datetime import date
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 import click
 
 from slimjobs.client import Client, ClientError, RequestRefused, RunRef
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.arguments.configuration import load_argument
-from slimjobs.deploy.cli.arguments.options import FileName, parameters_option
+from slimjobs.deploy.cli.arguments.options import DayParameter, FileName, parameters_option
 from slimjobs.deploy.cli.client import trigger_error
 from slimjobs.deploy.cli.operations.try_job.jobs_user import switch_user_if_installed
 from slimjobs.deploy.cli.operations.try_job.stop_signals import Abandoned, StopSignals
 from slimjobs.deploy.cli.operations.try_job.temporary_node import temporary_node
 from slimjobs.deploy.cli.operations.try_job.trial import plan_trial, trial_notes
+from slimjobs.deploy.cli.operations.try_job.trial_day import trial_day
 from slimjobs.deploy.cli.reports.waiting import report_new_run
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, waiting_for_stderr
+from slimjobs.eventlog.events.names import lower_case
+
+_DEFAULT_ZONE: Final = "UTC"
+"""A trial ignores the settings of the service, which include `JobDefaultTimeZone`."""
+
+_DAY_ADVICE: Final = "if the job needs SLIMFAAS_SCHEDULED_DATE or SLIMFAAS_SCHEDULED_AT, add --day DATE"
 
 
 class _TryCommand(click.Command):
@@ -42,13 +52,25 @@ class _TryCommand(click.Command):
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
 @parameters_option
 @click.option(
+    "--day",
+    type=DayParameter(),
+    metavar="DATE",
+    help="Give the job this day, such as 2026-03-01, in SLIMFAAS_SCHEDULED_DATE, and the day's first due time in "
+    "SLIMFAAS_SCHEDULED_AT. By default it gets neither.",
+)
+@click.option(
     "--orchestrator",
     type=click.Choice([OrchestratorKind.PROCESS.value, OrchestratorKind.DOCKER.value], case_sensitive=False),
     metavar="Process|Docker",
     help="Run the job as a process, or in a container of Docker or Podman. Required for a job with an Image.",
 )
 def try_job(
-    file: Path, job: str, arguments: Sequence[str], parameters: dict[str, str], orchestrator: str | None
+    file: Path,
+    job: str,
+    arguments: Sequence[str],
+    parameters: dict[str, str],
+    day: date | None,
+    orchestrator: str | None,
 ) -> None:
     """Run JOB of the configuration FILE once, and print its output. Exit with 1 if it fails.
 
@@ -63,7 +85,9 @@ def try_job(
       slimjobs try --param DAYS=7 jobs.yaml report -- --format csv
     """
     configuration = load_argument(file)
-    trial = plan_trial(configuration, job, None if orchestrator is None else OrchestratorKind(orchestrator))
+    plans = [each.plan(_DEFAULT_ZONE) for each in configuration.schedules.get(lower_case(job), ())]
+    given_day = None if day is None else trial_day(job, plans, day, time.time_ns() // 1_000_000)
+    trial = plan_trial(configuration, job, None if orchestrator is None else OrchestratorKind(orchestrator), given_day)
     switch_user_if_installed(file, job)
     signals = StopSignals()
     try:
@@ -72,11 +96,16 @@ def try_job(
                 client.dry_run(job, arguments or None, parameters=parameters)
             except RequestRefused as refused:
                 raise trigger_error(refused, parameters) from None
-            for note in trial_notes(configuration, job, trial):
+            for note in trial_notes(configuration, job, trial, given_day):
                 print_stderr(printable(f"slimjobs: {note}"))
             run = client.trigger(job, arguments or None, parameters=parameters)
             signals.cancel = partial(_cancel, client, run)
-            report_new_run(client, run, wait=True, logs=True, as_json=False)
+            try:
+                report_new_run(client, run, wait=True, logs=True, as_json=False)
+            except CommandError as error:
+                if plans and day is None and error.code is ExitCode.FAILED:
+                    raise CommandError(error.code, str(error), _DAY_ADVICE) from None
+                raise
     except CommandError:
         if signals.received is None:
             raise

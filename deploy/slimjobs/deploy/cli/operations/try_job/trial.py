@@ -12,8 +12,9 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.core.orchestrators.abilities import container_key
+from slimjobs.deploy.cli.operations.try_job.trial_day import TrialDay
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source, Visibility
 from slimjobs.eventlog.events.names import lower_case
 
 _TTL_SECONDS: Final = 366 * 86_400
@@ -34,7 +35,7 @@ class Trial(msgspec.Struct, frozen=True):
         return Configuration(definitions, default_is_built_in=self.declared_as != DEFAULT)
 
 
-def plan_trial(configuration: Configuration, job: str, chosen: OrchestratorKind | None) -> Trial:
+def plan_trial(configuration: Configuration, job: str, chosen: OrchestratorKind | None, day: TrialDay | None) -> Trial:
     """Raises `CommandError` if this job cannot be tried. `chosen` is the orchestrator that the user has named."""
     name = lower_case(job) if lower_case(job) in configuration.definitions else DEFAULT
     definition = configuration.definitions[name]
@@ -52,10 +53,10 @@ def plan_trial(configuration: Configuration, job: str, chosen: OrchestratorKind 
             f"'{job}' has the key {key}; add --orchestrator Docker, "
             "or --orchestrator Process to run its Command on this machine",
         )
-    return Trial(name, _isolated(definition), orchestrator)
+    return Trial(name, _isolated(definition if day is None else _with_day(definition, day)), orchestrator)
 
 
-def trial_notes(configuration: Configuration, job: str, trial: Trial) -> Iterator[str]:
+def trial_notes(configuration: Configuration, job: str, trial: Trial, day: TrialDay | None) -> Iterator[str]:
     """How this run differs from one in the service."""
     yield f"{job} does its real work now, outside the service's limits"
     yield "no schedule fires, no dependency starts, and there is no retry, follow-up or notification"
@@ -63,6 +64,15 @@ def trial_notes(configuration: Configuration, job: str, trial: Trial) -> Iterato
         yield f"'{job}' runs with the settings of Default{did_you_mean(job, configuration.definitions)}"
     if any(each.overrides != Overrides() for each in configuration.schedules.get(lower_case(job), ())):
         yield "what its schedules override, such as Args, does not apply"
+    if day is not None:
+        yield f"it gets {' and '.join(map('='.join, day.variables()))}: {day.origin}"
+
+
+def _with_day(definition: Definition, day: TrialDay) -> Definition:
+    """As in the service, a job's own variable of the same name takes precedence."""
+    own = {each.name for each in definition.environments}
+    added = (EnvironmentVariable(name, value) for name, value in day.variables() if name not in own)
+    return msgspec.structs.replace(definition, environments=(*added, *definition.environments))
 
 
 def _isolated(definition: Definition) -> Definition:

@@ -91,7 +91,7 @@ def test_eight_jobs_fit_below_three_faults(page, served):
     eighth = rows.nth(7).bounding_box()
     assert eighth["y"] + eighth["height"] <= 900
     headings = page.get_by_role("heading", level=2).all_inner_texts()
-    assert headings == ["Needs attention", "Jobs", "Outcomes", "Running", "Queued"]
+    assert headings == ["Needs attention", "Jobs", "Outcomes", "Running", "Queued", "Pools"]
 
 
 def test_rows_tell_what_failed_what_took_long_and_what_runs_next(page, served):

@@ -6,19 +6,20 @@ import { count, duration, number, SECOND } from "../lib/format.js";
 import { may } from "../lib/service.js";
 import { ALL_POOL, describeRestriction, slotsMeter } from "./jobs.js";
 import { pageButtons, pageOf } from "./paging.js";
-import { badge, button, card, jobLink, joined, notice, quiet, table } from "./widgets.js";
+import { badge, button, card, jobLink, joined, link, notice, quiet, table } from "./widgets.js";
 
 const PAGE_SIZE = 10;
 const MAX_NAMED_JOBS = 10;
 
-const describePoolPause = (pool) => [`The pool ${pool.Name} `, describeRestriction(pool.Pause)];
+export const poolPauseNotice = ({ Name: name, Pause: pause }) =>
+  notice(`pool ${name}`, "waiting", "The pool ", link(`#pools/${name}`, name), " ", describeRestriction(pause));
 
 /** A notice for each pause that keeps a job's runs from starting. It takes `GET /jobs/status` for that job. */
 export function pauseNotices({ Definitions: [job], Pools: pools = [] }) {
   const paused = pools.filter((pool) => pool.Pause && pool.Jobs.includes(job?.Name));
   return [
     job?.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
-    ...paused.map((pool) => notice(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
+    ...paused.map(poolPauseNotice),
   ].filter(Boolean);
 }
 
@@ -43,7 +44,7 @@ function members({ Name: name, Jobs: jobs }) {
   return [joined(jobs.slice(0, MAX_NAMED_JOBS).map(jobLink), ", "), further > 0 && ` and ${number(further)} more`];
 }
 
-const poolsTable = (pools) =>
+export const poolsTable = (pools) =>
   table(
     [
       { title: "Pool", kind: "lead name", cell: (pool) => [pool.Name, pool.Pause && badge("Paused", "waiting")] },
@@ -57,9 +58,9 @@ const poolsTable = (pools) =>
     (pool) => pool.Name,
   );
 
-/** Nothing unless a pool is declared or paused. */
+/** Nothing unless a pool is declared or paused, or the viewer may pause `all`. */
 export function poolsCard(pools = []) {
-  if (!pools.some((pool) => pool.Slots || pool.Pause)) return null;
+  if (!pools.some((pool) => pool.Slots || pool.Pause || may("admin"))) return null;
   const page = pageOf(pools, PAGE_SIZE, "poolPage");
   return lazy(card("Pools"), page, () => [poolsTable(page.items), pageButtons(page, "pools")]);
 }

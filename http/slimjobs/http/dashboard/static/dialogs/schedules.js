@@ -5,13 +5,14 @@ import { describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { ZONE } from "../lib/format.js";
 import { isExternal, may } from "../lib/service.js";
-import { currentUrl, jobUrl, navigate, scheduleUrl } from "../lib/urls.js";
+import { currentUrl, jobUrl, navigate, rememberUrl, scheduleUrl } from "../lib/urls.js";
 import { perform, toast, warn } from "../parts/toasts.js";
 import { button, scheduleLink, select } from "../parts/widgets.js";
 import { field, fieldRow, input, openDialog } from "./dialog.js";
 import { openEditSchedule, subjectOf, withInput } from "./edit-schedule.js";
 import { makeUp, triggerSchedule } from "./make-up.js";
 import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
+import { cancelBox, cancelQueued, describeQueued, queuedRuns, reportStop } from "./queued-runs.js";
 import { timesFields } from "./schedule-times.js";
 
 const POLICIES = [
@@ -71,7 +72,7 @@ const pathOf = ({ Name: job, Id: id }) => `job-schedules/${job}/${id}`;
 const pauseSchedule = (schedule) =>
   perform(pathOf(schedule), async () => {
     await send("POST", `${pathOf(schedule)}/pause`);
-    return "The schedule is paused.";
+    await reportStop(schedule, "The schedule is paused.");
   });
 
 /** Resuming succeeds also for a schedule that will start nothing, so this reads what has become of it. */
@@ -95,6 +96,28 @@ async function removeSchedule(schedule) {
   }
 }
 
+const openRemoval = (schedule) =>
+  perform(`remove ${schedule.Id}`, async () => {
+    const { Name: job, Id: id, Alias: alias } = schedule;
+    const isStillHere = rememberUrl();
+    const queued = await queuedRuns(schedule);
+    if (!isStillHere()) return;
+    const submit = async ({ CancelQueued: cancels }) => {
+      const messages = [await removeSchedule(schedule)];
+      if (cancels) messages.push(await cancelQueued(queued));
+      await reportStop(schedule, messages.join(" "));
+      const isOnItsPage = [id, alias].some((name) => name && `#${currentUrl().path}` === scheduleUrl(job, name));
+      if (isOnItsPage) navigate(jobUrl(job));
+    };
+    openDialog(
+      { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
+      h("p", null, `${subjectOf(schedule)}: ${describeSchedule(schedule)}`, withInput(schedule), "."),
+      h("p", null, "Its past runs stay in the history. Any times that it is missing are given up."),
+      h("p", null, describeQueued(schedule, queued)),
+      queued?.length > 0 && cancelBox(),
+    );
+  });
+
 function openRunNow(schedule) {
   openDialog(
     { title: `Run ${subjectOf(schedule)} now?`, action: "Run now", submit: () => triggerSchedule(schedule) },
@@ -106,29 +129,17 @@ function openRunNow(schedule) {
 
 /** The buttons for one schedule. Only its source can remove a declared one. External callers act only on their own. */
 export function scheduleButtons(schedule, kind) {
-  const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
+  const { Name: job, Schedule: expression, Paused: isPaused, Source: source } = schedule;
   if (!(isExternal() ? schedule.Owner === "(external)" : may("operate", job))) return [];
   const subject = subjectOf(schedule);
   const edit = () => openEditSchedule(schedule, (instant) => makeUp(schedule, instant));
   const toggle = () => (isPaused ? resumeSchedule : pauseSchedule)(schedule);
-  const submit = async () => {
-    const message = await removeSchedule(schedule);
-    const isOnItsPage = [id, schedule.Alias].some((name) => name && `#${currentUrl().path}` === scheduleUrl(job, name));
-    if (isOnItsPage) navigate(jobUrl(job));
-    return message;
-  };
-  const remove = () =>
-    openDialog(
-      { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
-      h("p", null, `${subject}: ${describeSchedule(schedule)}`, withInput(schedule), "."),
-      h("p", null, "Its past runs stay in the history. Any times that it is missing are given up."),
-    );
   const named = (text, click, key) =>
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${subject}` });
   return [
     named("Run now", () => openRunNow(schedule)),
     may("operate") && named("Edit", edit),
     named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
-    source === "Api" && named("Remove", remove),
+    source === "Api" && named("Remove", () => openRemoval(schedule)),
   ];
 }

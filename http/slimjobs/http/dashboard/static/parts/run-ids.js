@@ -3,7 +3,7 @@
 import { getJson } from "../lib/api.js";
 
 /** If a page is cut, its header `Link` repeats the ids. By default, nginx refuses a response with 4 KiB of headers. */
-const IDS_PER_REQUEST = 50;
+export const IDS_PER_REQUEST = 50;
 
 /** This bounds the requests of one update. */
 const MAX_IDS = 200;

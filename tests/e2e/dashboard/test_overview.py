@@ -226,19 +226,19 @@ def test_new_user_gets_no_empty_cards(page, tmp_path):
     headings = page.get_by_role("heading", level=2)
     with node(tmp_path / "empty") as empty:
         visit(page, empty.url)
-        expect(headings).to_have_text(["Jobs"])
+        expect(headings).to_have_text(["Jobs", "Pools"])
         expect(card(page, "Jobs")).to_contain_text("There are no jobs. Declare them in the jobs configuration.")
         expect(page.locator(".figures")).to_have_count(0)
         page.goto("about:blank")
     with node(tmp_path / "declared", {"hello": SUCCEEDS}) as declared:
         visit(page, declared.url)
-        expect(headings).to_have_text(["Jobs"])
+        expect(headings).to_have_text(["Jobs", "Pools"])
         expect(page.locator("td[data-label='Last run']")).to_have_text("None yet")
         press(page, "Trigger hello")
         confirm(page, "Trigger")
         expect(page.locator("td[data-label='Last run']")).to_contain_text("Succeeded")
         expect(page.locator(".job-lane a[data-kind=Succeeded]")).to_have_count(1)
-        expect(headings).to_have_text(["Jobs", "Outcomes"])
+        expect(headings).to_have_text(["Jobs", "Outcomes", "Pools"])
         page.goto("about:blank")
 
 

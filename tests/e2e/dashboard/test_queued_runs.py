@@ -45,7 +45,7 @@ def test_removal_cancels_the_queued_runs_of_only_that_schedule_if_asked(page, se
     assert violations(page) == []
     form.get_by_label(CANCEL).check()
     confirm(page, "Remove schedule")
-    expect(page.locator(".toast")).to_have_text("The schedule is removed. Cancelled 2 queued runs.×")
+    expect(page.locator(".toast p")).to_have_text("The schedule is removed. Cancelled 2 queued runs.")
     assert queued(service, "acme") == 0
     assert queued(service, "birch") == 2
 

@@ -19,7 +19,7 @@ ALLOWED = {
     "read trigger operate backup": """isAlive isReady showOpenApi showCaller previewSchedule showDashboard
         showDashboardFile showDashboardFileInFolder showLogIndex""",
     "read trigger operate": """listRuns showRun showOutput showStatus listAttention searchRuns showRunHistory
-        showKeptOutput compareRun showWorkStatus listWorkStatuses showOverview""",
+        showKeptOutput searchOutput compareRun showWorkStatus listWorkStatuses showOverview""",
     "read operate": """showSlimFaasStatus listSchedules showSchedule listFires previewEdit searchSchedules
         showStats listChanges listSkips listRecentOutcomes
         showLoadsAt readEvents showMetrics listPools listMissing""",

@@ -117,6 +117,7 @@ ROUTE_CASES: Final[tuple[RouteCase, ...]] = (
     RouteCase("GET /jobs/at", "/jobs/at?time=0&job={job}", 200),
     RouteCase("GET /stats", "/stats?job={job}", 200),
     RouteCase("GET /changes", "/changes?job={job}", 200),
+    RouteCase("GET /logs", "/logs?grep=a&job={job}", 200),
     RouteCase("GET /skips", "/skips?job={job}", 200),
     RouteCase("POST /job/{name}/{id}/logs", "/job/{job}/{run}/logs", 202),
     RouteCase("POST /runs/{id}/retry", "/runs/{run}/retry", 409, denied=404),

@@ -11,6 +11,7 @@ from typing import Final
 
 _ESCAPE_SEQUENCES: Final = r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\(B"
 _CONTROL_CHARACTERS: Final = r"[\0-\x08\x0e-\x1f\x7f]"
+_CONTROL_BYTES: Final = bytes([*range(9), *range(14, 32), 127])
 _CONTINUATION_BYTES: Final = bytes(range(0x80, 0xC0))
 
 
@@ -26,6 +27,13 @@ def visible_line(line: str) -> str:
     """Remove the colours from a line, and keep only the last state of a progress bar. Other control characters stay."""
     states = re.sub(_ESCAPE_SEQUENCES, "", line).split("\r")
     return next((state for state in reversed(states) if state.strip()), "")
+
+
+def without_codes(output: bytes) -> bytes:
+    """Remove colours and control characters. Line ends and all states of a progress bar stay."""
+    if b"\x1b" in output:
+        output = re.sub(_ESCAPE_SEQUENCES.encode(), b"", output)
+    return output.translate(None, _CONTROL_BYTES)
 
 
 def plain_text(output: str) -> str:

@@ -57,6 +57,7 @@ from .results import (
 )
 from .schedule_arguments import ScheduleChanges, ScheduleOptions
 from .schedule_results import JobSchedule, ScheduleOutcome
+from .search_results import OutputMatch, SearchCoverage
 from .transport import ClientResponse
 
 __all__ = [
@@ -82,6 +83,7 @@ __all__ = [
     "MissingList",
     "MissingRetry",
     "NotFound",
+    "OutputMatch",
     "Pool",
     "QueueRestriction",
     "QueueState",
@@ -95,6 +97,7 @@ __all__ = [
     "ScheduleChanges",
     "ScheduleOptions",
     "ScheduleOutcome",
+    "SearchCoverage",
     "ServerTooOld",
     "ServiceUnreachable",
     "TriggerOptions",

@@ -14,6 +14,8 @@ class ExitCode(enum.IntEnum):
     IN_USE = 3
     DAMAGE = 4
     DIVERGED = 5
+    INCOMPLETE = 6
+    """A search has found nothing, but some of what it should search is gone."""
     INTERRUPTED = 130
     """The code that shells use for ctrl-C: 128 + SIGINT."""
 

@@ -250,6 +250,7 @@ class ApiContext:
         self.long_batches = {True: trio.Lock(), False: trio.Lock()}  # one large batch at a time
         self.previews = {True: trio.Lock(), False: trio.Lock()}  # one preview of a schedule at a time
         self.dashboard_files = {True: trio.Lock(), False: trio.Lock()}  # one file of the dashboard at a time
+        self.output_searches = {True: trio.Lock(), False: trio.Lock()}  # one step of a search at a time
         self.secret_reads = trio.CapacityLimiter(1)  # one thread reads the secrets of hooks
         self.bulk_lock = trio.Lock()  # one request at a time cancels or deletes many runs
         kinds = product((True, False), repeat=2)  # internal or external, stale or not

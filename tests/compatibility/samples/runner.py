@@ -13,6 +13,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     ForEffects,
     ForObservations,
     ForOutput,
+    ForSearch,
     ForServices,
     HelloAccepted,
     HelloRejected,
@@ -21,6 +22,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     Next,
     NoOutput,
     OutputEnd,
+    OutputsSearched,
     RunnerHello,
 )
 from slimjobs.core.ports import (
@@ -63,6 +65,7 @@ from slimjobs.core.ports import (
     Vanished,
 )
 from slimjobs.core.ports.output import OutputGap, OutputPart, OutputPosition, OutputSelection, OutputSummary
+from slimjobs.core.ports.output_search import Findings, OutputSearch, SearchOutcome, SearchTarget
 from slimjobs.core.ports.runner_storage import StorageCondition, StoredObject
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
@@ -163,6 +166,8 @@ REQUESTS = {
     "Hello/ForOutput/tail_bytes": RunnerHello(2, ForOutput("name", "uid", 1, 9, False, OutputSelection(tail_bytes=64))),
     "Hello/ForServices": RunnerHello(protocol=2, purpose=ForServices()),
     **{f"Ask/{label}": EffectRequest(number=7, effect=effect) for label, effect in EFFECTS.items()},
+    "Hello/ForSearch": RunnerHello(2, ForSearch()),
+    "Search": OutputSearch("order 7", True, (SearchTarget("fib-1", "uid", 2, True, True, OutputPosition(5, 7)),)),
     "Next": Next(),
     "Look": DeclareServices(
         {
@@ -259,6 +264,9 @@ REPLIES = {
     "Part": OutputPart(b"output\n", OutputPosition(5, 7), OutputGap(9, "disk")),
     "End": OutputEnd(),
     "End/found": OutputEnd((StoredObject("uid", 2),)),
+    "Searched": OutputsSearched(
+        tuple(Findings(outcome, ("order 7",), "no disk", OutputPosition(5, 7)) for outcome in SearchOutcome)
+    ),
     "NoOutput": NoOutput(reason="collected", unknown=True),
     "ServicesListed": ServicesListed((SERVICE, ObservedService(name="web", ready=True))),
     "ServiceChanged": ServiceChanged(SERVICE),

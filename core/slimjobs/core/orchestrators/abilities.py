@@ -29,6 +29,9 @@ ENFORCE_RESOURCES: Final = "EnforceResources"
 No job requires this ability. Without it, nodes warn that the limits are ignored.
 """
 
+SEARCH_OUTPUT: Final = "SearchOutput"
+"""The runner searches its outputs itself. From any other, a node reads them one by one."""
+
 
 def container_key(definition: Definition) -> str:
     """The key that shows that a job was written for a container; empty if it has none."""

@@ -20,7 +20,8 @@ lazy from slimjobs.deploy.cli.client import command_error
 
 EPILOG: Final = (
     "Exit codes: 0 success; 1 the run failed, or a valid request was rejected; 2 bad usage or configuration, or an "
-    "invalid request; 3 the directory or port is in use; 4 damaged data; 5 this node's state differs from the others'."
+    "invalid request; 3 the directory or port is in use; 4 damaged data; 5 this node's state differs from the others'; "
+    "6 a search found nothing, but some output is gone."
 )
 
 
@@ -32,7 +33,7 @@ SECTIONS: Final = {
         LazyCommand("missing", "cli.jobs.missing:missing", "List the work that was not done."),
         LazyCommand("list", "cli.jobs.list:list_command", "List the current runs of a job, or all jobs."),
         LazyCommand("show", "cli.jobs.show:show_run", "Show a run and why it waits, or a job's latest run."),
-        LazyCommand("logs", "cli.jobs.logs:show_output", "Print the output of a run, or of a job's latest run."),
+        LazyCommand("logs", "cli.jobs.logs:show_output", "Print the output of a run, or search that of many."),
         LazyCommand("result", "cli.jobs.result:show_result", "Print the result of a run, or those of a group's items."),
         LazyCommand("retry", "cli.jobs.actions:retry", "Run ended runs again."),
         LazyCommand("start", "cli.jobs.actions:start", "Start a delayed run now."),

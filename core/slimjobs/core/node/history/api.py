@@ -168,6 +168,14 @@ class TimeRuns(NamedTuple):
     """The schedule has started `first` by itself."""
 
 
+class PastAttempt(NamedTuple):
+    """An attempt of a run, or with the number 0 a group."""
+
+    run: StoredRun
+    attempt: int
+    kept: views.HistoryOutput | None
+
+
 class HistoryQueries(HistoryLookups, Protocol):
     """All queries of a node's history. An archive answers only the lookups."""
 
@@ -175,6 +183,14 @@ class HistoryQueries(HistoryLookups, Protocol):
         self, where: views.SkipFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[SkipJson]]:
         """A page of skipped times."""
+
+    def attempts(
+        self, where: views.RunFilter, limit: int, first_seq: int | None, first_attempt: int | None
+    ) -> views.HistoryResult[list[PastAttempt]]:
+        """A page of the attempts of the matching runs, latest first. It may end within a run. Nothing is redacted.
+
+        `group` also selects the earlier tries of its items. A group is listed only if none of its items matches.
+        """
 
     def comparison(self, run: RunId) -> views.HistoryResult[ComparisonJson | None]:
         """Compare a run with the last success before it. Raises `HistoryUnavailable` if the node lacks the memory."""

@@ -106,6 +106,10 @@ class EffectClient:
         """Whether the runner did so when it was last reached."""
         return abilities.ENFORCE_RESOURCES in self._last_abilities
 
+    def searches_output(self) -> bool:
+        """Whether the runner did so when it was last reached."""
+        return abilities.SEARCH_OUTPUT in self._last_abilities
+
     def identify(self, report: Callable[[str], None]) -> None:
         """Report the runner's id, now and whenever it changes. It is empty without a connection."""
         self._report_id = report

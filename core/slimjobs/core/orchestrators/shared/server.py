@@ -15,8 +15,15 @@ import trio
 from slimjobs.core.orchestrators.shared import protocol
 from slimjobs.core.orchestrators.shared.address import Listening
 from slimjobs.core.orchestrators.shared.connection import CONNECT_SECONDS, ConnectionLost, RunnerConnection
-from slimjobs.core.orchestrators.shared.handlers import serve_effects, serve_observations, serve_output, serve_services
+from slimjobs.core.orchestrators.shared.handlers import (
+    serve_effects,
+    serve_observations,
+    serve_output,
+    serve_search,
+    serve_services,
+)
 from slimjobs.core.ports import Runner
+from slimjobs.core.ports.output_search import OutputSearcher
 from slimjobs.eventlog.transport.socket_owners import can_find_users
 
 MAX_CONNECTIONS: Final = 320
@@ -83,6 +90,9 @@ class _Server:
             case protocol.ForServices():
                 await connection.send(protocol.HelloAccepted())
                 await serve_services(connection, self._runner)
+            case protocol.ForSearch() if isinstance(self._runner, OutputSearcher):
+                await connection.send(protocol.HelloAccepted())
+                await serve_search(connection, self._runner)
             case protocol.ForOutput() as request:
                 await self._serve_output(connection, request)
 

@@ -152,7 +152,7 @@ async def _any_output(
             return await output_response(api, arguments, name, run.uid)
         except OutputMissing as error:
             missing = error
-    if _may_have_stored(run, attempt, context.rights) and not isinstance(missing, OutputUnavailable):
+    if may_have_stored(run, attempt, context.rights) and not isinstance(missing, OutputUnavailable):
         try:
             return await output_response(api, arguments, name, run.uid, attempt or run.attempts)
         except OutputMissing as error:
@@ -171,7 +171,7 @@ async def _any_output(
     return plain_problem(404, detail, context.path)
 
 
-def _may_have_stored(run: StoredRun, attempt: int | None, viewer: Rights) -> bool:
+def may_have_stored(run: StoredRun, attempt: int | None, viewer: Rights) -> bool:
     """Whether the runner may have stored output of this attempt that the viewer may read.
 
     It is not asked about a deleted run, since it may not have heard of the deletion yet.

@@ -36,6 +36,7 @@ from slimjobs.projections.history.marks import Axis
 from slimjobs.projections.views import Progress
 from slimjobs.projections.work.objections import Objection
 lazy from slimjobs.core.node.history.queries import (
+    attempts,
     dismissal_commands,
     group_retries,
     lanes,
@@ -323,6 +324,24 @@ class HistoryReader:
                 None,
             )
         )
+
+    @_query
+    def attempts(
+        self, where: views.RunFilter, limit: int, first_seq: int | None, first_attempt: int | None
+    ) -> views.HistoryResult[list[api.PastAttempt]]:
+        """See `HistoryQueries`."""
+        before = None if first_seq is None else first_seq + 1
+        if where.group is None or where.unresolved is not None:
+            index, conditions = self._search_to_list(where, limit, before)
+        else:
+            index, conditions = "NOT INDEXED", attempts.all_tries(self.tables, self._scope, where, before)
+        seqs, has_more = self._page(f"SELECT seq, length(body) AS size FROM runs {index}", conditions, limit)
+        rows = sorted(self.tables.at(history_rows.StoredRun, "runs", seqs), key=lambda row: -row.seq)
+        listed = attempts.attempts_of(self.tables, self._scope, where, rows, first_seq, first_attempt)
+        page, is_all = attempts.with_kept_output(self.tables, listed, limit, PAGE_BYTES // 2)
+        if not is_all:
+            return self._result(page, page[-1].run.seq)
+        return self._result(page, seqs[-1] if has_more else None)
 
     @_query
     def result(self, run: RunId) -> views.HistoryResult[dict[str, Any]]:

@@ -11,5 +11,5 @@ before the end of their attempt is written, and `power_failures.py` marks those 
 
 `tracks.py` reads a track, and `reading.py` makes parts with times and gaps of both. `store.py` is the database, with
 `schema.py` and, after damage, `salvage.py`. `directory.py` moves outputs into it and keeps the limits, `losses.py`
-remembers what was lost, and `forwarding.py` prints lines for a log collector.
+remembers what was lost, `searching.py` finds lines, and `forwarding.py` prints them for a log collector.
 """

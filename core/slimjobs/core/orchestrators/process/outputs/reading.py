@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Final, NamedTuple, Protocol
 
 import trio
@@ -200,7 +200,7 @@ class OutputStream(AsyncIterator[OutputItem]):
                 if live is None:  # otherwise the attempt has only just begun
                     raise
             except OSError as error:
-                raise OutputUnavailable(f"the runner's disk: {error.strerror or error}") from error
+                raise _disk_error(error) from error
             if live is None and self._query.follow and self._is_detached():
                 raise OutputUnavailable("the runner is closing")
             if live is None or not self._query.follow:
@@ -208,9 +208,24 @@ class OutputStream(AsyncIterator[OutputItem]):
             with trio.move_on_after(_RECHECK_SECONDS):
                 await live.wait_for_output()
 
+    def present_items(self) -> Iterator[OutputItem]:
+        """Read what there is now, in the calling thread. Blocks, and raises `OutputMissing`."""
+        is_running = self._live is not None and not self._live.ended
+        try:
+            yield from iter(OutputReader(self._open_output(), self._query).next, None)
+        except OutputMissing:
+            if not is_running:  # otherwise the attempt has only just begun
+                raise
+        except OSError as error:
+            raise _disk_error(error) from error
+
     def _read(self) -> OutputItem | None:
         if self._reader is not None:
             return self._reader.next()
         self._reader = OutputReader(self._open_output(), self._query)
         self._start = self._reader.here()
         return self._reader.summary
+
+
+def _disk_error(error: OSError) -> OutputUnavailable:
+    return OutputUnavailable(f"the runner's disk: {error.strerror or error}")

@@ -99,6 +99,17 @@ async def test_search_finds_ended_schedules_and_the_time_of_a_macro(clients):
     assert await aliases(clients.admin, q="0:00") == ["yearly"]
 
 
+async def test_search_finds_the_words_for_a_schedules_times_and_state(clients):
+    weekly = {"Schedule": "0 9 * 5 0", "TimeZone": "America/New_York", "NotBefore": "2020-01-01", "Paused": True}
+    await put(clients.admin, "payroll/weekly", weekly)
+    await put(clients.admin, "payroll/daily", {"Schedule": "@daily"})
+    for text in ("new york", "new_york", "Sunday", "sund", "May", "from 2020-01-01", "pause"):
+        assert await aliases(clients.admin, q=text) == ["weekly"], text
+    assert await aliases(clients.admin, q="API") == ["weekly", "daily"]
+    for text in ("sun", "use", "Monday", "June", "cannot run", "missing", "succeeded", "no run", "configuration"):
+        assert await aliases(clients.admin, q=text) == [], text
+
+
 async def test_exact_match_comes_first_unless_it_is_hidden(clients):
     longer = await put(clients.admin, "deploy-report/c170", LEAP_DAY | {"Args": ["c17", "TOKEN=hush", "CUSTOMER=c170"]})
     values = {"CUSTOMER": "c17", "TOKEN": "hush"}

@@ -232,9 +232,9 @@ def packed_last_outcome(ledger: bytes) -> bytes:
     return ledger[:_ROWS_START] if ledger and ledger[0] != _PADDING else b""
 
 
-def last_time_failed(ledger: bytes) -> bool:
-    """Whether the last outcome is a failure. It decodes nothing, since a search asks this of every schedule."""
-    return bool(ledger) and ledger[0] == TimeStatus.FAILED
+def last_status(ledger: bytes) -> int | None:
+    """The number of the last outcome's `TimeStatus`. It decodes nothing, since a search asks this of every schedule."""
+    return ledger[0] if ledger and ledger[0] != _UNUSED[0] else None
 
 
 def unpack_last_outcome(packed: bytes) -> LastOutcome | None:

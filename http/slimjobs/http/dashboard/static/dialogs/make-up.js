@@ -30,7 +30,7 @@ export async function triggerSchedule({ Name: job, Id: id }, instant) {
  * @param {Schedule} schedule
  * @param {number} instant
  */
-async function doubtAbout({ UnknownUntil: restoredAt = 0 }, instant) {
+export async function doubtAbout({ UnknownUntil: restoredAt = 0 }, instant) {
   if (instant <= restoredAt) return `A backup was restored at ${fullTime(restoredAt)}, or the input was edited then.`;
   /** @type {string | undefined} */
   let cursor;
@@ -43,6 +43,12 @@ async function doubtAbout({ UnknownUntil: restoredAt = 0 }, instant) {
   } while (cursor);
   return "";
 }
+
+/** @param {string} doubt */
+export const doubtParagraphs = (doubt) => [
+  h("p", null, doubt),
+  h("p", null, "Check first whether the work was done, or it may run twice."),
+];
 
 /**
  * @param {Schedule} schedule
@@ -57,8 +63,7 @@ export const makeUp = (schedule, instant) =>
     if (!isStillHere()) return null;
     openDialog(
       { title: `Make up ${fullTime(instant)}?`, action: "Make up", submit, isDestructive: true },
-      h("p", null, doubt),
-      h("p", null, "Check first whether the work was done, or it may run twice."),
+      doubtParagraphs(doubt),
     );
     return null;
   });

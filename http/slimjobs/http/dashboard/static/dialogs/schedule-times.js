@@ -51,10 +51,11 @@ const askService = async (path, query) => bodyOf(await request("GET", path, /** 
  *
  * @param {Times} times
  * @param {number} count
+ * @param {number} [after] by default now
  * @returns {Promise<number[]>}
  */
-export async function nextInstants(times, count) {
-  return (await askService("schedule-preview", { ...queryOf(times), count })).Instants;
+export async function nextInstants(times, count, after) {
+  return (await askService("schedule-preview", { ...queryOf(times), count, from: after })).Instants;
 }
 
 /** @param {number[]} instants */

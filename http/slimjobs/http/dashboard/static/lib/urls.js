@@ -13,10 +13,19 @@ export const runUrl = (job, id) => (job ? `#/${job}/${id}` : `#runs/${id}`);
 export const scheduleUrl = (job, id) => `#/${job}/schedules/${id}`;
 export const changesUrl = (query) => `#changes${queryString(query)}`;
 
+/** Programs and chat clients encode the `@` and `+` of an alias. A wrong encoding stays, and then finds no view. */
+function decodePath(path) {
+  try {
+    return decodeURIComponent(path);
+  } catch {
+    return path;
+  }
+}
+
 /** @returns {{path: string, query: Record<string, string>}} */
 export function currentUrl() {
   const [, path, query] = location.hash.match(/^#?([^?]*)\??(.*)$/s);
-  return { path, query: Object.fromEntries(new URLSearchParams(query)) };
+  return { path: decodePath(path), query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 /** A list of several jobs' runs keeps the patterns of the page that links to it. */

@@ -43,12 +43,12 @@ const MAX_TRIES = 12;
  * The rows of a schedule's list of outcomes, the latest first. A schedule that has just been removed has none.
  *
  * @param {Schedule} schedule
- * @returns {Promise<Fire[]>}
+ * @returns {Promise<{Fires: Fire[], KeptFrom: number}>} `KeptFrom` is -1 unless earlier rows may have been dropped
  */
 export const loadFires = ({ Name: job, Id: id }) =>
   getJson(`job-schedules/${job}/${id}/fires`).then(
-    (response) => structuredClone(response.Fires),
-    (error) => (error.status === 404 ? [] : Promise.reject(error)),
+    (response) => structuredClone(response),
+    (error) => (error.status === 404 ? { Fires: [], KeptFrom: -1 } : Promise.reject(error)),
   );
 
 /**

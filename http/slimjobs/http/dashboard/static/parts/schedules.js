@@ -1,6 +1,7 @@
 // Schedules in a table, and the next instants and the ledger of one.
 
 import { DUE_TIMES_SHOWN, dueTimesStrip } from "../charts/due-times.js";
+import { makeUpOne } from "../dialogs/make-up-one.js";
 import { makeUp } from "../dialogs/make-up.js";
 import { instantList, nextInstants } from "../dialogs/schedule-times.js";
 import { scheduleButtons } from "../dialogs/schedules.js";
@@ -8,7 +9,7 @@ import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { count, duration, fullTime, now, shortTimes } from "../lib/format.js";
 import { may } from "../lib/service.js";
-import { runUrl, scheduleUrl } from "../lib/urls.js";
+import { runUrl, runsUrl, scheduleUrl } from "../lib/urls.js";
 import { addRuns, latestDueTimes, loadFires } from "./due-times.js";
 import { errorText, loadErrors } from "./errors.js";
 import { heldRemark } from "./jobs.js";
@@ -47,7 +48,10 @@ const nextCell = ({ Paused, CannotRun, NextExecutionTimestamp: next }, isHeld) =
 /** The schedules, each with its latest `dueTimes`. That takes a request for each, and a few for the runs of all. */
 export async function withDueTimes(schedules) {
   const all = await Promise.all(
-    schedules.map(async (each) => ({ ...each, dueTimes: latestDueTimes(await loadFires(each), DUE_TIMES_SHOWN) })),
+    schedules.map(async (each) => {
+      const { Fires: fires } = await loadFires(each);
+      return { ...each, dueTimes: latestDueTimes(fires, DUE_TIMES_SHOWN) };
+    }),
   );
   await addRuns(all.flatMap((each) => each.dueTimes));
   return all;
@@ -105,11 +109,12 @@ export const schedulesTable = (schedules, pausedJobs, emptyText, hasJob) =>
 
 /** The next instants of a schedule, and its latest ones with the runs that they started. */
 export async function loadInstants(schedule, nextCount) {
-  const [instants, fires] = await Promise.all([nextInstants(schedule, nextCount), loadFires(schedule)]);
+  const [instants, ledger] = await Promise.all([nextInstants(schedule, nextCount), loadFires(schedule)]);
+  const { Fires: fires, KeptFrom: keptFrom } = ledger;
   const next = instants.filter((each) => each >= schedule.NextExecutionTimestamp); // a move can leave today's out
   await addRuns(fires);
   const failed = fires.filter(({ run }) => run && statusOf(run) === "Failed");
-  return { schedule, next, fires, errors: await loadErrors(failed.map(({ run }) => run.Id)) };
+  return { schedule, next, fires, keptFrom, errors: await loadErrors(failed.map(({ run }) => run.Id)) };
 }
 
 /** With `isHeld`, the job's queue or one of its pools is paused. */
@@ -141,12 +146,27 @@ function fireDetail(fire) {
   return joined([late, reason, fire.Count > 1 && [`${count(fire.Count, "time")} until `, until]], ", ");
 }
 
-function makeUpButton(schedule, { Instant: instant, Count: times }, fires) {
+function makeUpButton(schedule, { Instant: instant, Until: until, Count: times }, fires) {
   if (!may("operate", schedule.Name)) return null;
-  if (times !== 1 || fires.some((other) => other.Id && other.Instant === instant)) return null;
+  const withRun = fires.filter((other) => other.Id).map((other) => other.Instant);
+  if (times !== 1) {
+    const choose = () => makeUpOne(schedule, { first: instant, last: until ?? now() }, withRun);
+    return button("Make up one", choose, { kind: "small", label: `Make up one of the times from ${fullTime(instant)}` });
+  }
+  if (withRun.includes(instant)) return null;
   const options = { kind: "small", label: `Make up: ${fullTime(instant)}` };
   return button("Make up", () => makeUp(schedule, instant), options);
 }
+
+/** What follows the ledger if the service may have dropped earlier rows. */
+export const ledgerEnd = ({ schedule, fires, keptFrom }) =>
+  keptFrom >= 0 &&
+  note(
+    `This list has only the latest ${fires.length} entries. It is complete from `,
+    time(keptFrom),
+    ". ",
+    link(runsUrl({ schedule: schedule.Id, to: keptFrom }), "Earlier runs"),
+  );
 
 export const ledgerTable = ({ schedule, fires, errors }) =>
   table(

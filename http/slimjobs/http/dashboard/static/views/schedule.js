@@ -13,7 +13,7 @@ import { latestDueTimes } from "../parts/due-times.js";
 import { missingWork } from "../parts/missing-work.js";
 import { parameterValues } from "../parts/parameters.js";
 import { pauseNotices } from "../parts/pools.js";
-import { ledgerTable, loadInstants, nextList, scheduleBadge, sourceName } from "../parts/schedules.js";
+import { ledgerEnd, ledgerTable, loadInstants, nextList, scheduleBadge, sourceName } from "../parts/schedules.js";
 import { card, columns, command, facts, jobLink, link, note, pageHeader, quiet } from "../parts/widgets.js";
 
 export function scheduleView(_, job, id) {
@@ -54,7 +54,13 @@ export function scheduleView(_, job, id) {
       pauses,
       missing.draw(schedule),
       columns(card("Settings", null, settings), card("Next runs", null, nextList(source.value, pauses.length > 0))),
-      card("Past runs", runs({ schedule: schedule.Id }), fires.length > 0 && strip, ledgerTable(source.value)),
+      card(
+        "Past runs",
+        runs({ schedule: schedule.Id }),
+        fires.length > 0 && strip,
+        ledgerTable(source.value),
+        ledgerEnd(source.value),
+      ),
       changesCard(changes, { job, schedule: id }),
     ];
   }

@@ -91,8 +91,21 @@ def test_cancelled_run_is_stopping_until_its_process_ends(page, served, tmp_path
     served.client.cancel(run)
     visit(page, f"{served.url}/#/stubborn/{run}")
     expect(page.locator(".page-header .status")).to_have_text("Stopping")
+    phases = page.locator(".phases li")
+    expect(phases.last).to_contain_text("Stopping")
     job.release()
     expect(page.locator(".page-header .status")).to_have_text("Cancelled")
+
+    def stopped_for_30_seconds(shown):
+        [stop] = [each["At"] for each in shown["Events"] if each["Type"] == "RunStopping"]
+        attempt = shown["AttemptList"][0] | {"FinishTimestamp": stop + 30_000}
+        return shown | {"AttemptList": [attempt], "FinishTimestamp": stop + 30_087}
+
+    change_responses(page, rf"/runs/{run}(\?|$)", stopped_for_30_seconds)
+    visit(page, f"{served.url}/#/stubborn/{run}")
+    expect(phases.filter(has_text="Stopping").locator("strong")).to_have_text("30 s")
+    expect(phases.filter(has_text="Attempt 1")).to_contain_text("Exit code")
+    page.unroute_all(behavior="ignoreErrors")
 
 
 def change_responses(page, pattern, change):

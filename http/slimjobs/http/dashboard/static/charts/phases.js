@@ -74,11 +74,15 @@ function intervalsOf(run) {
   for (const attempt of run.AttemptList) {
     const isOver = attempt.FinishTimestamp >= 0;
     const reason = attemptReasonText(attempt.Reason);
+    const began = attempt.StartTimestamp < 0 ? attempt.FinishTimestamp : attempt.StartTimestamp;
+    const from = Math.max(run.StartTimestamp, began);
+    // The time from the stop to the attempt's end is shown as "Stopping".
+    const wasStopped = stop && (!isOver || attempt.FinishTimestamp > stop.At);
     intervals.push({
       name: `Attempt ${attempt.Number}`,
       tone: !isOver ? (hasEnded(run) ? "neutral" : "busy") : hasSucceeded(run, attempt) ? "good" : "bad",
-      from: Math.max(run.StartTimestamp, attempt.StartTimestamp < 0 ? attempt.FinishTimestamp : attempt.StartTimestamp),
-      to: attempt.FinishTimestamp,
+      from,
+      to: wasStopped ? Math.max(from, stop.At) : attempt.FinishTimestamp,
       detail: joined([attempt.ExitCode != null && `Exit code ${attempt.ExitCode}`, reason], ", ").join(""),
       isAttempt: true,
     });

@@ -70,6 +70,18 @@ def test_external_caller_has_no_dead_buttons(page, served):
 
 
 @pytest.mark.usefixtures("failing_requests")
+def test_sign_in_names_a_setting_only_on_request(page, served):
+    visit(page, served.url)
+    press(page.get_by_role("banner"), "Sign in")
+    dialog = page.get_by_role("dialog")
+    expect(dialog.locator("p").first).to_have_text("You see only public jobs. Enter a token to see more.")
+    expect(page.get_by_label("Token")).to_be_focused()
+    reason = dialog.get_by_text("SlimFaas__TrustedNetworks")
+    expect(reason).to_be_hidden()
+    dialog.get_by_text("Why do I need one?").click()
+    expect(reason).to_be_visible()
+
+
 def test_sign_in_shows_private_job_and_names_actor(page, served):
     urls = []
     page.on("request", lambda request: urls.append(request.url))

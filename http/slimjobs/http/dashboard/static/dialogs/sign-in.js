@@ -8,8 +8,14 @@ import { field, fieldError, input, openDialog } from "./dialog.js";
 
 const SERVICE_ACCOUNT_COMMAND = "kubectl create token NAME --audience slimfaas";
 
+/** What the viewer is without a token. A name comes from a proxy. */
+function presentRights({ Name: name, Role: role }) {
+  if (!role) return "You see only public jobs. Enter a token to see more.";
+  return `${name || "Your address"} has the role ${role}. Enter a token to get another.`;
+}
+
 export function openSignIn() {
-  const role = service.caller.Role;
+  const reason = service.caller.Reason;
   const submit = async (values) => {
     const token = values.Token.trim();
     if (!/^[!-~]+$/.test(token))
@@ -23,7 +29,7 @@ export function openSignIn() {
   };
   openDialog(
     { title: "Sign in", action: "Sign in", submit },
-    h("p", null, role ? `Your address has the role ${role}.` : ["You see only public jobs. ", service.caller.Reason]),
+    h("p", null, presentRights(service.caller)),
     field("Token", input("Token", { type: "password", autocomplete: "current-password" }), [
       service.caller.TokenKinds.includes("Local") && [
         "The content of the file ",
@@ -42,5 +48,6 @@ export function openSignIn() {
       h("input", { type: "checkbox", name: "Lasting" }),
       "Stay signed in, also in other tabs",
     ),
+    reason && h("details", null, h("summary", null, "Why do I need one?"), h("p", null, reason)),
   );
 }

@@ -3,7 +3,7 @@
 import { openSignIn } from "../dialogs/sign-in.js";
 import { SESSION_ENDED } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
-import { ZONE, clock, number, offset } from "../lib/format.js";
+import { ZONE, fullTime, number, offset } from "../lib/format.js";
 import { canSignIn, isUnreachable, may, mayUse, redraw, service, signOut } from "../lib/service.js";
 import { storedToken } from "../lib/token.js";
 import { badge, button, hiddenText, icon, quiet } from "./widgets.js";
@@ -83,7 +83,7 @@ function warning() {
     return "There is no leader, so the service accepts no changes. This is what one node knows, which may be behind.";
   if (service.state === "signedOut") return SESSION_ENDED;
   if (service.state !== "lost") return "";
-  const shown = service.caller && service.seenAt >= 0 ? `This is its state at ${clock(service.seenAt)}. ` : "";
+  const shown = service.caller && service.seenAt >= 0 ? `This is its state at ${fullTime(service.seenAt)}. ` : "";
   return `The service does not respond. ${shown}Retrying…`;
 }
 

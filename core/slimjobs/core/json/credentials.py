@@ -16,15 +16,20 @@ _CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
 
 def may_hold_credentials(path: Sequence[str | int]) -> bool:
     """Whether an error at this path of the configuration must not quote the value that it found."""
-    keys = [str(step).casefold() for step in path]
+    keys = _folded_keys(path)
     is_hook = keys[2:3] == ["hook"] and keys[3:4] != ["when"]
     return keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"] or is_hook or holds_variables(path)
 
 
 def holds_variables(path: Sequence[str | int]) -> bool:
     """Whether this path leads into the variables or parameters of a configuration's job or schedule."""
-    keys = [str(step).casefold() for step in path]
+    keys = _folded_keys(path)
     return keys[:1] in (["configurations"], ["schedules"]) and bool({"environments", "parameters", "env"} & {*keys[2:]})
+
+
+def _folded_keys(path: Sequence[str | int]) -> list[str]:
+    """Cut after the length of any known key, since thousands of errors may have one very long key in their paths."""
+    return [str(step)[:40].casefold() for step in path]
 
 
 def is_hidden_key(path: Sequence[str | int], key: str | int) -> bool:

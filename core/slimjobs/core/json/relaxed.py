@@ -30,6 +30,8 @@ from slimjobs.core.visible_text import visible
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
 MAX_DEPTH: Final = 64  # a pod template nests about fifteen deep
 MAX_PROBLEMS: Final = 100  # further ones are only counted
+MAX_PATH_CHARACTERS: Final = 400  # every problem below a long key repeats that key
+MAX_TEXT_CHARACTERS: Final = 1000
 VALUES_PER_STEP: Final = 500
 OBJECTS_PER_STEP: Final = 100
 
@@ -161,8 +163,10 @@ class RelaxedDocument(tree.JsonDocument):
 
     def _problem_at(self, path: Sequence[str | int], offset: int, message: str) -> ConfigurationProblem:
         json_path = "$" + "".join(map(_path_segment, credentials.shown_path(path)))
-        message = credentials.without_credentials(message)
-        return ConfigurationProblem(visible(json_path), *self.position(offset), visible(message))
+        message = credentials.without_credentials(message)  # first, since half of a secret would not be recognized
+        return ConfigurationProblem(
+            _abridged(json_path, MAX_PATH_CHARACTERS), *self.position(offset), _abridged(message, MAX_TEXT_CHARACTERS)
+        )
 
     def position(self, offset: int) -> tuple[int, int]:
         """The line and column of a character."""
@@ -183,6 +187,15 @@ def _path_segment(step: str | int) -> str:
     if _IDENTIFIER.fullmatch(step):
         return f".{step}"
     return "['" + step.replace("\\", "\\\\").replace("'", "\\'") + "']"
+
+
+def _abridged(text: str, limit: int) -> str:
+    """The text with its invisible characters spelled out. A long one loses its middle, since advice is at the end."""
+
+    def both_ends(whole: str) -> str:
+        return whole if len(whole) <= limit else f"{whole[: limit // 2]}...{whole[-(limit // 2) :]}"
+
+    return both_ends(visible(both_ends(text)))  # `visible` can make a text 30 times as long
 
 
 class StopParsing(Exception):

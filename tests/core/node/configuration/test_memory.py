@@ -56,6 +56,16 @@ def test_change_of_one_word_reserves_little_and_keeps_the_other_jobs(tmp_path):
     assert sizes[-1] < 100 * 2000 < 100 * 4000 < first_proposal
 
 
+def test_node_keeps_only_the_first_warnings(monkeypatch):
+    monkeypatch.setattr("slimjobs.core.node.configuration.source.MAX_WARNINGS", 10)
+    minutes = ",".join(f"{minute}/90" for minute in range(40))  # each gets a warning, which quotes the whole expression
+    source = ConfigurationSource(json.dumps({"Schedules": {"report": [{"Schedule": f"{minutes} * * * *"}]}}))
+    source.load()
+    *kept, last = (each.text for each in source.warnings)
+    assert ["means only minute" in each for each in kept] == [True] * 10
+    assert last == "there are further warnings; 'slimjobs check' lists all"
+
+
 @pytest.mark.parametrize("parse", [RelaxedDocument, YamlDocument])
 def test_parsed_text_takes_little_memory_for_each_value(parse):
     text = scheduled_jobs(200)

@@ -156,7 +156,6 @@ def configuration_warnings(
     refuses_container_jobs: bool = False,
 ) -> Iterator[InputWarning]:
     """The warnings about all jobs and schedules. Without an orchestrator, only those that hold for any."""
-    found: dict[InputWarning, None] = {}
     about = partial(
         job_warnings,
         orchestrator=orchestrator,
@@ -164,20 +163,11 @@ def configuration_warnings(
         enforces_resources=enforces_resources,
         refuses_container_jobs=refuses_container_jobs,
     )
-    for name, definition in configuration.definitions.items():
-        # A Default without a program is usual: it makes triggers of unknown names fail.
-        if name != DEFAULT or definition.image or definition.images_whitelist or definition.command:
-            found |= dict.fromkeys(about(name, definition))
-        if (definition.number_parallel_per_key or 0) >= (cap := definition.number_parallel_job):
-            text = f"{name}: NumberParallelPerKey has no effect, since NumberParallelJob is only {cap}"
-            found[strict_warning(text)] = None
-    for job, schedules in configuration.schedules.items():
-        for schedule in schedules:
-            found |= dict.fromkeys(expression_warnings(job, schedule.expression))
-            if (defined := configuration.definitions.get(job)) is not None:
-                found |= dict.fromkeys(about(job, effective(defined, schedule.overrides)))
-                found |= dict.fromkeys(key_warnings(job, defined, schedule.overrides))
-    yield from found
+    seen: set[InputWarning] = set()
+    for warning in _of_jobs_and_schedules(configuration, about):
+        if warning not in seen:
+            seen.add(warning)
+            yield warning
     yield from combination_warnings(configuration)
     if orchestrator is OrchestratorKind.KUBERNETES:
         for name in configuration.services:
@@ -189,6 +179,25 @@ def configuration_warnings(
             yield strict_warning(
                 f"{name}: its entry in Dependencies is ignored: with Docker, use a service of the Compose project"
             )
+
+
+def _of_jobs_and_schedules(
+    configuration: Configuration, about: Callable[[str, Definition], Iterator[InputWarning]]
+) -> Iterator[InputWarning]:
+    """A job's warnings are repeated for each of its schedules."""
+    for name, definition in configuration.definitions.items():
+        # A Default without a program is usual: it makes triggers of unknown names fail.
+        if name != DEFAULT or definition.image or definition.images_whitelist or definition.command:
+            yield from about(name, definition)
+        if (definition.number_parallel_per_key or 0) >= (cap := definition.number_parallel_job):
+            text = f"{name}: NumberParallelPerKey has no effect, since NumberParallelJob is only {cap}"
+            yield strict_warning(text)
+    for job, schedules in configuration.schedules.items():
+        for schedule in schedules:
+            yield from expression_warnings(job, schedule.expression)
+            if (defined := configuration.definitions.get(job)) is not None:
+                yield from about(job, effective(defined, schedule.overrides))
+                yield from key_warnings(job, defined, schedule.overrides)
 
 
 def job_warnings(

@@ -9,6 +9,7 @@ import os
 import time
 from collections.abc import Callable
 from hashlib import blake2b
+from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -30,6 +31,9 @@ from slimjobs.core.node.configuration.files import (
 from slimjobs.core.node.configuration.folder_watch import FolderWatch
 
 POLL_SECONDS: Final = 1.0
+
+MAX_WARNINGS: Final = 1000
+"""No memory is reserved for warnings, and together they can be 50 times as long as the configuration."""
 
 
 class ConfigurationSource:
@@ -132,7 +136,9 @@ class ConfigurationSource:
             enforces_resources=self._enforces_resources(),
             refuses_container_jobs=self._refuses_container_jobs,
         )
-        self.warnings = tuple(warnings)
+        self.warnings = tuple(islice(warnings, MAX_WARNINGS))
+        if next(warnings, None) is not None:
+            self.warnings += (InputWarning("there are further warnings; 'slimjobs check' lists all"),)
 
     def retry(self) -> None:
         """Make the next `reload` load the content even if it has not changed."""

@@ -10,7 +10,7 @@ from tests.scheduling import TESTS
 AREAS = {
     "memory": (
         "e2e/test_memory_* e2e/memory_search/* e2e/test_large_configuration.py e2e/test_cgroups.py "
-        "deploy/cli/test_*_memory.py deploy/test_lean_imports.py"
+        "deploy/cli/test_*_memory.py deploy/test_lean_*.py"
     ),
     "packaging": (
         "release/* e2e/test_chart.py e2e/test_image.py e2e/test_manifests.py e2e/test_alerts.py "

@@ -8,12 +8,15 @@ import sys
 
 from slimjobs.deploy.exits import ExitCode
 lazy from slimjobs.deploy.cli.main import main as run
+lazy from slimjobs.deploy.lean_modules import strip_later_imports
 
 
 def main() -> None:
     """Run the command line. An interrupted command ends without a message."""
     sys.unraisablehook = _exit_on_ignored_interrupt
     try:
+        if sys.argv[1:2] in (["serve"], ["runner"]):
+            strip_later_imports()
         run()
     except KeyboardInterrupt:
         sys.exit(ExitCode.INTERRUPTED)

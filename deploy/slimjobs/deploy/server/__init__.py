@@ -9,5 +9,5 @@ On SIGTERM a node first hands over leadership, then closes its HTTP server, and 
 the same for `slimjobs runner`. A cluster adds `peer_discovery`, `peering`, `peer_addresses`, `forwarded_requests` and
 `scaling`. The other modules each prepare one resource: `directory`, `volume`, `installation`, `job_url`, `heap`,
 `log_messages` and `process`. `node_settings` derives the settings of the log and the machine, also for a simulation.
-`access_messages` logs who has a role at the start.
+`access_messages` logs who has a role at the start, and `start_memory` ends a start whose state does not fit.
 """

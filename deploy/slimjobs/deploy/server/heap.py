@@ -23,6 +23,7 @@ GUARD_BYTES: Final = 6 << 20
 
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
+_M_ARENA_MAX: Final = -8
 _libc: Final = ctypes.CDLL(None)
 
 
@@ -37,6 +38,17 @@ def _collect_and_trim() -> None:
     trim_heap()
 
 
+def share_one_arena() -> None:
+    """Call it before the first thread starts. Otherwise each thread that waits would keep freed memory of its own."""
+    if hasattr(_libc, "malloc_trim"):
+        _libc.mallopt(_M_ARENA_MAX, 1)
+
+
+def guard_bytes(settings: Settings) -> int:
+    """What the guard takes of the node's control group. Only a node with its own runner of processes has one."""
+    return GUARD_BYTES if settings.orchestrator is OrchestratorKind.PROCESS and settings.runner is None else 0
+
+
 def memory_budget(settings: Settings) -> MemoryBudget:
     """The budget of `SlimFaas__MaxMemoryBytes`, or else of the node's control group."""
     limit, container = settings.max_memory_bytes, cgroup_limit()
@@ -45,12 +57,11 @@ def memory_budget(settings: Settings) -> MemoryBudget:
     sockets = container.directory if container.covers_sockets else None
     if limit is not None:
         return MemoryBudget(limit or None, _collect_and_trim, sockets)
-    has_guard = settings.orchestrator is OrchestratorKind.PROCESS and settings.runner is None
-    guard_bytes = GUARD_BYTES if has_guard else 0
+    for_guard = guard_bytes(settings)
     if sockets is None:
-        return MemoryBudget(container.size, _collect_and_trim, guard_bytes=guard_bytes)
+        return MemoryBudget(container.size, _collect_and_trim, guard_bytes=for_guard)
     # A burst of socket buffers can take the whole reserve at any time, so the guard cannot share it.
-    return MemoryBudget(container.size - guard_bytes, _collect_and_trim, sockets)
+    return MemoryBudget(container.size - for_guard, _collect_and_trim, sockets)
 
 
 async def release_free_memory() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
@@ -23,12 +24,13 @@ from slimjobs.core.surroundings import POD_VARIABLE, in_container
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.assembly import RunningNode, run_node
 from slimjobs.deploy.server.directory import DirectoryUnusable
-from slimjobs.deploy.server.heap import memory_budget, release_free_memory
+from slimjobs.deploy.server.heap import memory_budget, release_free_memory, share_one_arena
 from slimjobs.deploy.server.installation import with_installation
 from slimjobs.deploy.server.log_messages import configure_logging
 from slimjobs.deploy.server.peer_discovery import find_peers
 from slimjobs.deploy.server.peering import PortUnavailable
 from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
+from slimjobs.deploy.server.start_memory import exiting_before_a_kill
 from slimjobs.deploy.server.threads import waiting_for_threads
 from slimjobs.eventlog.storage.errors import DirectoryLocked, NewerFormat, StorageError
 from slimjobs.eventlog.transport.tls import TlsUnusable
@@ -44,6 +46,7 @@ def serve_until_stopped(
     settings: Settings, service_account: Path = SERVICE_ACCOUNT, *, lean_import_error: str = ""
 ) -> None:
     """Run a node until SIGTERM or SIGINT. Raises `CommandError` if it cannot start or go on."""
+    share_one_arena()
     configure_logging(settings.log_level, settings.log_format)
     if lean_import_error:
         _log.warning(
@@ -52,8 +55,8 @@ def serve_until_stopped(
         )
     source = load_configuration(settings)
     access = load_access(settings, service_account)
-    with failures_as_exit_codes(EXIT_CODES), waiting_for_threads():
-        trio.run(_serve, settings, source, service_account, access)
+    with failures_as_exit_codes(EXIT_CODES), waiting_for_threads(), exiting_before_a_kill(settings) as loaded:
+        trio.run(_serve, settings, source, service_account, access, loaded)
 
 
 def load_access(settings: Settings, service_account: Path) -> Access | None:
@@ -109,7 +112,13 @@ EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
 }
 
 
-async def _serve(settings: Settings, source: ConfigurationSource, service_account: Path, access: Access | None) -> None:
+async def _serve(
+    settings: Settings,
+    source: ConfigurationSource,
+    service_account: Path,
+    access: Access | None,
+    loaded: threading.Event,
+) -> None:
     stop, started = trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
         await nursery.start(stop_on_signal, stop, started)
@@ -127,13 +136,14 @@ async def _serve(settings: Settings, source: ConfigurationSource, service_accoun
             run_node, settings, source, stop, access, watched_pod, in_pod, volume_faults
         )
         started.set()
-        nursery.start_soon(_log_when_ready, running, settings)
+        nursery.start_soon(_announce_when_ready, running, settings, loaded)
         await running.ended.wait()
         nursery.cancel_scope.cancel()
 
 
-async def _log_when_ready(running: RunningNode, settings: Settings) -> None:
+async def _announce_when_ready(running: RunningNode, settings: Settings, loaded: threading.Event) -> None:
     await running.ready.wait()
+    loaded.set()
     _log.info(
         "ready",
         url=running.url,

@@ -43,7 +43,8 @@ The growth of the state is limited by the pure `machine.memory_gauge`, which get
 # - Declared jobs, services and schedules in the state are limited by the size of the configuration and of the
 #   namespace. Only the node that reads a file judges it, and nobody judges a CronJob.
 # - A member must apply committed records, and a snapshot that is installed or restored. The leader has judged new work
-#   by the members' last reports. It does not judge a request again that has waited for its disk.
+#   by the members' last reports. It does not judge a request again that has waited for its disk. If the state does
+#   not fit at all, the start ends with a message (`deploy.server.start_memory`).
 # - Failures that wait for a newer run have no request to refuse. They take at most `deferred_failures.MAX_BYTES`.
 # - For work up to `SMALL_COST`, a reservation would cost more than it protects. The numbers of connections, waiting
 #   requests and effects limit such work.

@@ -81,6 +81,12 @@ def _statm() -> int:
     return os.open("/proc/self/statm", os.O_RDONLY)
 
 
+def anonymous_bytes() -> int:
+    """The resident memory of this process, without its mapped files."""
+    _, resident, of_files, _ = os.pread(_statm(), 256, 0).split(maxsplit=3)
+    return (int(resident) - int(of_files)) * _PAGE_BYTES
+
+
 class MemoryBudget:
     """Compares this process's memory with a limit in bytes. Without a limit it allows everything.
 
@@ -120,9 +126,7 @@ class MemoryBudget:
 
     def used(self) -> int:
         """The bytes that the kernel cannot reclaim: anonymous memory and sockets. It can reclaim mapped files."""
-        _, resident, of_files, _ = os.pread(_statm(), 256, 0).split(maxsplit=3)
-        sockets = self._socket_bytes + BYTES_PER_CONNECTION * self.connections()
-        return (int(resident) - int(of_files)) * _PAGE_BYTES + sockets
+        return anonymous_bytes() + self._socket_bytes + BYTES_PER_CONNECTION * self.connections()
 
     def free(self, needed: int = 0) -> int:
         """The bytes left of the capacity; negative above it. Below `needed`, free heap is released first."""

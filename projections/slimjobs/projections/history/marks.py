@@ -9,7 +9,8 @@ hours, a job that runs every minute and has failed once has three marks:
 
 The axis is cut into sixty *slices*. Whatever ends in one slice is close enough to merge. So a source may add up each
 slice by itself, and a lane never holds more than one mark for each kind and slice. Skipped times that were
-made up count as a kind of their own, and so do marks with a late success.
+made up count as a kind of their own, and so do marks with a late success. But a made-up time never covers one that
+had no run: if one of four customers has got the run for 02:00, the lane has one mark for all four.
 """
 
 from __future__ import annotations
@@ -119,7 +120,25 @@ def lane_of(axis: Axis, marks: Iterable[Mark]) -> list[Mark]:
     while len(lane) > MAX_MARKS:
         distance_ms *= 2
         lane = _merged(lane, distance_ms)
-    return sorted(lane, key=lambda mark: (mark.from_ms, mark.kind))
+    skips = _without_covering((mark for mark in lane if mark.kind is MarkKind.SKIPPED), axis.slice_ms)
+    others = [mark for mark in lane if mark.kind is not MarkKind.SKIPPED]
+    return sorted(skips + others, key=lambda mark: (mark.from_ms, mark.kind))
+
+
+def _without_covering(skips: Iterable[Mark], distance_ms: int) -> list[Mark]:
+    """Merge the marks that overlap, or of which one reaches less than this distance beyond the other."""
+    merged: list[Mark] = []
+    for mark in sorted(skips, key=lambda mark: mark.from_ms):
+        if merged and not _are_both_visible(merged[-1], mark, distance_ms):
+            merged[-1] = _band(merged[-1], mark)
+        else:
+            merged.append(mark)
+    return merged
+
+
+def _are_both_visible(earlier: Mark, later: Mark, distance_ms: int) -> bool:
+    shift_ms = min(later.from_ms - earlier.from_ms, later.to_ms - earlier.to_ms)
+    return earlier.to_ms < later.from_ms and shift_ms >= distance_ms
 
 
 def _merged(marks: Iterable[Mark], distance_ms: int) -> list[Mark]:

@@ -40,6 +40,9 @@ const REACH = { x: -4, y: -12, width: 11, height: 24 };
 const FLAG = "M0 6V-13l5 2.2l-5 2.2";
 const FLAG_TOP = -13;
 
+/** The label "1 of 4 made up" stands below the signs. */
+const SHARE_BASELINE = 18;
+
 /** A tick has no label within this distance of the label "now", in percent of the axis. */
 const NOW_LABEL_ROOM = 7;
 
@@ -68,15 +71,18 @@ export const isScheduledTime = (mark) => mark.Kind === "Coming" || mark.Kind ===
 const isMadeUp = (mark) => mark.MadeUp === mark.Count;
 
 /** @param {Mark} mark */
+const madeUpShare = (mark) => `${number(mark.MadeUp ?? 0)} of ${number(mark.Count)} made up`;
+
+/** @param {Mark} mark */
 function madeUpText(mark) {
   if (!mark.MadeUp) return "";
-  return isMadeUp(mark) ? ", made up" : `, ${number(mark.MadeUp)} of them made up`;
+  return isMadeUp(mark) ? ", made up" : `, ${madeUpShare(mark)}`;
 }
 
 /** @param {Mark} mark */
 function describe(mark) {
   const start = shortTime(mark.From);
-  const period = `from ${timeRange(mark.From, mark.To)}`;
+  const period = mark.From === mark.To ? `at ${start}` : `from ${timeRange(mark.From, mark.To)}`;
   const lead = mark.Kind === "Skipped" ? "No run for " : "";
   const late = mark.Late ? `, ${number(mark.Late)} of them late` : "";
   if (mark.Kind === "Deadline") return mark.From === mark.To ? `Deadline at ${start}` : `Deadlines ${period}`;
@@ -178,16 +184,30 @@ function deadlineMark(axis, mark) {
 }
 
 /**
+ * Stands under a mark of which only some times were made up. It points to the middle of the axis, where it has room.
+ *
+ * @param {Axis} axis
+ * @param {Mark} mark
+ */
+function shareLabel(axis, mark) {
+  const left = positionIn(axis, mark.From);
+  const side = left < 50 ? { x: -SIGN_SIZE / 2 } : { x: SIGN_SIZE / 2, "text-anchor": "end" };
+  return at(left, svg("text", { class: "share", y: SHARE_BASELINE, ...side }, madeUpShare(mark)));
+}
+
+/**
  * The keyboard passes over the marks. It reaches the same runs through the row's links.
  *
  * @param {Axis} axis
  * @param {Mark} mark
  * @param {string} href
+ * @param {boolean} hasLabel
  */
-function markLink(axis, mark, href) {
+function markLink(axis, mark, href, hasLabel) {
   const text = mark.remark ? `${describe(mark)}. ${mark.remark}` : describe(mark);
   const attributes = { href, tabindex: -1, "aria-label": text, "data-tip": text, "data-kind": mark.Kind };
-  return svg("a", { key: `${mark.Kind} ${mark.From}`, class: toneOf(mark), ...attributes }, shapesOf(axis, mark));
+  const shapes = [shapesOf(axis, mark), hasLabel && shareLabel(axis, mark)];
+  return svg("a", { key: `${mark.Kind} ${mark.From}`, class: toneOf(mark), ...attributes }, shapes);
 }
 
 /**
@@ -207,6 +227,7 @@ function verticalLine(position, name) {
 export function laneChart(axis, marks, urlOf) {
   const present = positionIn(axis, axis.now);
   const layered = marks.toSorted((one, other) => layerOf(one) - layerOf(other));
+  const labelled = marks.findLast((mark) => mark.MadeUp && !isMadeUp(mark)); // several labels could overlap
   return svg(
     "svg",
     { class: "job-lane" },
@@ -216,7 +237,9 @@ export function laneChart(axis, marks, urlOf) {
     svg(
       "svg",
       { y: "50%" },
-      layered.map((mark) => (mark.Kind === "Deadline" ? deadlineMark(axis, mark) : markLink(axis, mark, urlOf(mark)))),
+      layered.map((mark) =>
+        mark.Kind === "Deadline" ? deadlineMark(axis, mark) : markLink(axis, mark, urlOf(mark), mark === labelled),
+      ),
     ),
   );
 }

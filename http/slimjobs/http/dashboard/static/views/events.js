@@ -2,14 +2,16 @@
 
 import { bodyOf, getJson, getNewJson, read } from "../lib/api.js";
 import { h } from "../lib/dom.js";
+import { number } from "../lib/format.js";
 import { isExternal, service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { absence } from "../parts/absence.js";
 import { eventSentence } from "../parts/sentences.js";
-import { jobLink, joined, pageHeader, runLink, scheduleLink, table, time } from "../parts/widgets.js";
+import { jobLink, joined, note, pageHeader, runLink, scheduleLink, table, time } from "../parts/widgets.js";
 
 const MAX_EVENTS = 100;
-const MAX_RECORDS = 60;
+const FIRST_RECORDS = 60;
+const MAX_RECORDS = 20_000;
 const MAX_READ_EVENTS = 1000; // in one request. A record can have many more
 const HIDDEN = new Set([
   "RunBound",
@@ -35,10 +37,8 @@ const COLUMNS = [
 ];
 
 async function readEvents(from) {
-  const response = await read("events", { from, limit: MAX_READ_EVENTS }).catch((error) =>
-    error.status === 410 ? null : Promise.reject(error),
-  );
-  const lines = response ? (await bodyOf(response, "text")).split("\n").filter(Boolean) : [];
+  const response = await read("events", { from, limit: MAX_READ_EVENTS });
+  const lines = (await bodyOf(response, "text")).split("\n").filter(Boolean);
   return lines.map((line) => JSON.parse(line));
 }
 
@@ -61,13 +61,38 @@ async function newestEvents(first, last) {
   return later.length < MAX_EVENTS ? [...later, ...(await newestEvents(first, middle - 1))] : later;
 }
 
+/**
+ * The newest events after the record `seen`, up to the record `end`. Any number of records may have nothing to show, so
+ * it searches further and further back. `isCut`: it has given up before it had a full page.
+ */
+async function eventsAfter(seen, end) {
+  const events = [];
+  let oldest = seen + 1;
+  let last = end;
+  let reach = FIRST_RECORDS;
+  while (last >= oldest && events.length < MAX_EVENTS) {
+    if (end - last >= MAX_RECORDS) return { events, isCut: true };
+    const first = Math.max(oldest, end - reach + 1);
+    try {
+      events.push(...(await newestEvents(first, last)));
+      last = first - 1;
+      reach = Math.min(4 * reach, MAX_RECORDS);
+    } catch (error) {
+      if (error.status !== 410) throw error;
+      oldest = Math.max(error.problem.Oldest, first + 1);
+    }
+  }
+  return { events, isCut: false };
+}
+
 /** Only the event that adds a schedule has its alias. A removed one has it only in the history. */
 async function readAlias({ Type: type, Job: job, Schedule: id, Alias: alias }) {
   if (type === "ScheduleAdded" || isExternal()) return alias;
   const unlessRefused = (error) => ([403, 404].includes(error.status) ? null : Promise.reject(error));
   const present = type !== "ScheduleRemoved" && (await getJson(`job-schedules/${job}/${id}`).catch(unlessRefused));
   if (present) return present.Alias;
-  return (await getNewJson("changes", { job, schedule: id, limit: 1 }).catch(unlessRefused))?.[0]?.Alias;
+  const query = { job, kind: "Schedule", schedule: id, limit: 1 };
+  return (await getNewJson("changes", query).catch(unlessRefused))?.[0]?.Alias;
 }
 
 export function eventsView() {
@@ -83,12 +108,12 @@ export function eventsView() {
 
   const source = new Source(async () => {
     const end = service.index;
-    const known = end < seen ? [] : (source.value ?? []); // a shorter log is another one
-    const from = Math.max(end < seen ? 0 : seen, end - MAX_RECORDS) + 1;
-    const fresh = end === seen ? [] : await newestEvents(from, end);
-    const events = await Promise.all([...fresh, ...known].slice(0, MAX_EVENTS).map(withAlias));
+    const isSameLog = source.value && end >= seen; // a shorter log is another one
+    const fresh = await eventsAfter(isSameLog ? seen : 0, end);
+    const known = isSameLog && !fresh.isCut ? source.value : { events: [], isCut: fresh.isCut };
+    const events = await Promise.all([...fresh.events, ...known.events].slice(0, MAX_EVENTS).map(withAlias));
     seen = end;
-    return events;
+    return { events, isCut: known.isCut && events.length < MAX_EVENTS };
   });
 
   const draw = () => [
@@ -96,7 +121,8 @@ export function eventsView() {
     h(
       "section",
       { class: "card", "aria-label": "Latest events" },
-      table(COLUMNS, source.value, (event) => event.Index, absence("No recent events.")),
+      table(COLUMNS, source.value.events, (event) => event.Index, absence("No recent events.")),
+      source.value.isCut && note(`Only the last ${number(MAX_RECORDS)} records of the log were searched.`),
     ),
   ];
 

@@ -215,3 +215,40 @@ def test_callers_see_only_the_skips_that_their_rights_cover():
         assert report("trigger")["Missing"] is None
         assert report(None)["Lane"] == []
         assert report(None)["Missing"]["Times"] is None  # `GET /attention` tells this caller of the skip, too
+
+
+@pytest.mark.parametrize("minute", [0, 5])
+def test_made_up_time_does_not_cover_another_customers_missing_one(minute):
+    with simulation({"report": {}}) as sim:
+        add_schedule(sim, "report", "0 2 * * *", Args=["acme"])
+        birch = add_schedule(sim, "report", f"{minute} 2 * * *", Args=["birch"])
+        sim.outage(5 * HOUR)
+        make_up(sim, "report", birch, 2 * HOUR + minute * MINUTE)
+        sim.advance(MINUTE)
+        assert skips(sim, "report", (0, DAY)) == [(2 * HOUR, 2 * HOUR + minute * MINUTE, 2, 1)]
+
+
+def test_absent_job_has_its_own_row_while_work_is_missing_or_a_schedule_is_left():
+    public_default = {"Configurations": {"Default": ONCE | {"Visibility": "Public"}}}
+    jobs = {"Configurations": {"invoice": ONCE, "sync": ONCE}}
+    settings = {"SlimFaas__TrustedNetworks": "192.0.2.0/24"}
+    with Simulation(jobs, start=START, tokens={"admin": "admin"}, settings=settings) as sim:
+        sim.job("invoice", exit_codes=[1])
+        trigger(sim, "invoice")
+        add_schedule(sim, "sync", "0 2 * * *")
+        sim.advance(1)
+        sim.reload(public_default)
+        for _ in ("while the state has the run", "after it has expired"):
+            assert names(sim) == ["invoice", "default", "sync"]
+            assert row(sim, "invoice")["MissingItems"]["Total"] == 1
+            assert row(sim, "invoice")["Removed"]
+            assert not row(sim, "invoice")["CanTrigger"]
+            assert row(sim, "sync")["CannotRun"]
+            assert row(sim, "default")["MissingItems"] is None
+            assert row(sim, "default")["ScheduleCount"] == 0
+            sim.advance(30 * MINUTE)
+        assert names(sim, jobs="sync") == ["sync"]
+        external = request(urlsplit(sim.url).port, "GET", "/jobs/overview")
+        assert [each["Name"] for each in external.json()["Jobs"]] == ["default"]
+        call(sim, "POST", "/queues/invoice/dismiss")
+        assert names(sim) == ["default", "sync"]

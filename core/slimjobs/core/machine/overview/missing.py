@@ -8,12 +8,13 @@ from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.projections.definitions.removal_folds import is_absent_job
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work.missing import NOTHING, Item, ItemCause, ItemState, Summary
 
 
 def missing_by_job(state: State, viewer: Rights) -> Steps[dict[str, tuple[MissingItems, MissingWork | None]]]:
-    """Of the definitions that have any. Names without one belong to Default."""
+    """Of the definitions and absent jobs that have any. Other names belong to Default."""
     work = missing_work.MissingWork(state, viewer, StepBudget())
     found = {}
     of_default = NOTHING
@@ -24,13 +25,18 @@ def missing_by_job(state: State, viewer: Rights) -> Steps[dict[str, tuple[Missin
             continue
         job, summary = step
         time = yield from _latest_time(work, job, summary)
-        if job == DEFAULT_DEFINITION or job not in state.queues:
+        if job == DEFAULT_DEFINITION or not (job in state.current or has_row_while_absent(state, viewer, job)):
             job = DEFAULT_DEFINITION
             summary = of_default = of_default.plus(summary)
             time = time_of_default = _later(time, time_of_default)
         if summary.total:
             found[job] = _items(job, summary), _times(summary, time, viewer)
     return found
+
+
+def has_row_while_absent(state: State, viewer: Rights, job: str) -> bool:
+    """An external caller must not learn the name of a removed job, which may have been private."""
+    return viewer.has_role and is_absent_job(state, job)
 
 
 def _latest_time(work: missing_work.MissingWork, job: str, summary: Summary) -> Steps[Item | None]:

@@ -43,6 +43,19 @@ class JsonReader:
                 self._position = end
                 return value
 
+    def short_object(self) -> dict[str, Any] | None:
+        """Read the next object as a whole if it ends in the current block. Otherwise read nothing, and return None.
+
+        That is many times faster than a walk through its `members`.
+        """
+        if self._peek() != "{":
+            return None
+        try:
+            value, self._position = _DECODER.raw_decode(self._text, self._position)
+        except json.JSONDecodeError:
+            return None
+        return dict(value)
+
     def elements(self) -> Iterator[None]:
         """Stop before each element of the next array. The caller must read the element."""
         return self._items("[", "]")

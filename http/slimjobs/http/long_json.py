@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Final, cast
 
 import msgspec
+import trio
 
 from slimjobs.core.node.memory.reservations import READ_BYTES, current_reservation
 from slimjobs.http.responses import JSON, Header, HttpResponse, StreamingResponse
@@ -34,13 +35,14 @@ def json_array_response(items: Iterable[object], index: int) -> HttpResponse | S
     return StreamingResponse(_stream([first], chunks), JSON, (), index)
 
 
-def long_json_response(
+async def long_json_response(
     build: Callable[[], object], index: int, headers: tuple[Header, ...] = ()
 ) -> HttpResponse | StreamingResponse:
     """A 200 with the value of `build`, for a read that holds a reservation of memory.
 
     If the reservation cannot grow to hold the whole body, the response is streamed, and has no `ETag`. The stream
     encodes the value again from its start, because the reservation ends before the client has read anything.
+    Other tasks run between two chunks, so `build` must not read the state.
     """
     encoded, size = [], 0
     for chunk in _chunks(build()):
@@ -48,6 +50,8 @@ def long_json_response(
         size += 2 * len(chunk)  # joining copies it
         if size > READ_BYTES and not current_reservation().extend(2 * len(chunk)):
             return StreamingResponse(_stream([], _chunks(build())), JSON, headers, index)
+        if len(chunk) >= CHUNK_BYTES:
+            await trio.lowlevel.checkpoint()
     return HttpResponse(200, b"".join(encoded), JSON, headers, index)
 
 

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import ResetClock
 from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Subscription
 from slimjobs.eventlog.events.notifications import JobOverdue, JobRecovered
 from slimjobs.eventlog.events.roles import EXTERNAL
@@ -166,7 +167,7 @@ def test_external_metrics_only_count_private_jobs():
     world = started()
     end_runs(world, succeeds=True)
     wait(world, 100)
-    rows = gauges_of(world.machine.state, viewer=EXTERNAL, problems=0).definitions
+    rows = at_once(gauges_of(world.machine.state, viewer=EXTERNAL, problems=0)).definitions
     assert {row.definition: (row.overdue, row.last_success) for row in rows} == {
         "(hidden)": (1, -1),
         "default": (0, -1),

@@ -11,6 +11,7 @@ from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.machine.requests.queries import ListRuns, ListSchedules, ShowRun, ShowStatus
 from slimjobs.core.machine.requests.reads import ReadContext, show_status
 from slimjobs.core.machine.requests.table import QUERIES
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Status
@@ -23,7 +24,8 @@ def test_private_name_is_hidden_in_shared_queue() -> None:
     log.trigger("payroll", "payroll", "open")
     log.configure({"payroll": msgspec.structs.replace(FIB, visibility=Visibility.PRIVATE)})
     outside, inside = (
-        show_status(ShowStatus(internal), ReadContext(log.state, (), lambda _: (), 0)) for internal in (False, True)
+        at_once(show_status(ShowStatus(internal), ReadContext(log.state, (), lambda _: (), 0)))
+        for internal in (False, True)
     )
     assert "payroll" not in repr(outside)
     assert "open-slimfaas-job" in repr(outside)
@@ -43,6 +45,6 @@ def test_problems_are_computed_only_on_demand() -> None:
     for query in (ListRuns("fib", True), ShowRun("fib", run, True), ListSchedules("fib", True)):
         QUERIES[type(query)].read(query, ReadContext(log.state, (), problems, 0))
     assert calls == []
-    status = show_status(ShowStatus(True), ReadContext(log.state, (), problems, 0))
+    status = at_once(show_status(ShowStatus(True), ReadContext(log.state, (), problems, 0)))
     assert isinstance(status, Status)
     assert status.problems == ("the disk is full",)

@@ -186,7 +186,7 @@ async def test_long_json_is_streamed_only_if_it_does_not_fit(limit):
         return {"a": array({"b": array(["\0" * 10_000] * count), "c": count} for count in range(10)), "d": array([])}
 
     with MemoryBudget(limit).reservation(Share.EXTERNAL):
-        response = long_json_response(lambda: value(iter), 1)
+        response = await long_json_response(lambda: value(iter), 1)
     body = response.body if limit == PLENTY else b"".join([chunk async for chunk in response.chunks])
     assert body.decode() == json.dumps(value(list), separators=(",", ":")) + "\n"
 

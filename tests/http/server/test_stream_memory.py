@@ -78,7 +78,10 @@ async def test_follower_of_events_holds_no_chunk_while_it_waits(client):
 async def test_streamed_json_holds_only_the_chunk_that_is_sent(is_status):
     items, held = ["a" * LONG] * 20, []
     with MemoryBudget(limit=1).reservation(Share.EXTERNAL), traced() as count_long_blocks:
-        response = long_json_response(lambda: {"a": iter(items)}, 1) if is_status else json_array_response(items, 1)
+        if is_status:
+            response = await long_json_response(lambda: {"a": iter(items)}, 1)
+        else:
+            response = json_array_response(items, 1)
         async for chunk in response.chunks:
             del chunk
             held.append(count_long_blocks())

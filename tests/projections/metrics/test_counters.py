@@ -11,6 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import LevelRaised
@@ -37,7 +38,7 @@ STEPS = st.lists(st.tuples(st.integers(0, 15), st.integers(0, 20), st.integers(0
 
 
 def rows(state: State, *, viewer: Rights = ADMINISTRATOR) -> dict[str, DefinitionGauges]:
-    return {row.definition: row for row in gauges_of(state, viewer=viewer, problems=0).definitions}
+    return {row.definition: row for row in at_once(gauges_of(state, viewer=viewer, problems=0)).definitions}
 
 
 def counters(row: DefinitionGauges) -> Iterator[tuple[str, int]]:

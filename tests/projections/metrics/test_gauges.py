@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
@@ -12,7 +13,7 @@ from tests.core.decide.support.log_builder import FIB, LogBuilder
 
 
 def gauges(builder: LogBuilder) -> Gauges:
-    return gauges_of(builder.state, viewer=ADMINISTRATOR, problems=3)
+    return at_once(gauges_of(builder.state, viewer=ADMINISTRATOR, problems=3))
 
 
 def test_gauges_show_queue_and_slot_holders() -> None:

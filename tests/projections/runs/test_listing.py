@@ -219,6 +219,6 @@ def test_status_lists_schedule_under_its_queue(builder: LogBuilder) -> None:
 def test_status_counts_each_run_once(steps: list[tuple[int, int, int]]) -> None:
     builder = LogBuilder()
     builder.run_steps(steps)
-    shown = listing.status_of_definitions(builder.state, all_visible, viewer=ADMINISTRATOR)
+    shown = list(listing.status_of_definitions(builder.state, all_visible, viewer=ADMINISTRATOR))
     assert sum(each.queued for each in shown) == len(builder.state.queued)
     assert sum(len(each.active) for each in shown) == len(builder.state.active)

@@ -137,11 +137,10 @@ def compare_declarations(before: Declarations, after: Declarations) -> Iterator[
         defaults = _DEFAULTS.get(subject.kind, {})
         old, new = {**defaults, **before.get(subject, {})}, {**defaults, **after.get(subject, {})}
         action = "Removed" if subject not in after else "Changed" if subject in before else "Added"
-        fields = [
-            field
-            for key in {**after.get(subject, {}), **before.get(subject, {})}
-            for field in _compare_key(subject.kind, key, old.get(key), new.get(key))
-        ]
+        keys = {**after.get(subject, {}), **before.get(subject, {})}
+        if action == "Changed" and json.dumps([*map(old.get, keys)]) == json.dumps([*map(new.get, keys)]):
+            continue  # for thousands of jobs, this is much faster than a comparison of each key
+        fields = [field for key in keys for field in _compare_key(subject.kind, key, old.get(key), new.get(key))]
         alias = new.get("Alias") or old.get("Alias") or msgspec.UNSET
         if action != "Changed":
             absent = "before" if action == "Added" else "after"

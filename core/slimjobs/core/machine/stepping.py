@@ -46,6 +46,16 @@ class StepBudget:
         self._left = self._visits_per_step
         return (None,)
 
+    def paced[T](self, pieces: Steps[T], visits: int) -> Steps[T]:
+        """Joins into steps the work of a generator that knows no budget. Each of its pieces counts as `visits`."""
+        try:
+            while True:
+                next(pieces)
+                yield from self.spend(visits)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+
 
 UNLIMITED: Final = StepBudget(math.inf)
 """For a decision of the machine, which needs a single state."""

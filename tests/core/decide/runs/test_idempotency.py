@@ -7,6 +7,7 @@ from slimjobs.core.decide.commands import IdempotencyKey
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import TooManyKeys
 from slimjobs.core.machine.problems.idempotency_keys import key_problems
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
@@ -177,7 +178,7 @@ def test_generated_keys_raise_no_warning(limit):
     assert accepted(log, range(100, 103), generated=True) == 3
     assert accepted(log, range(3)) == 3
     assert list(key_problems(log.state, log.limits, log.now)) == []
-    gauges = gauges_of(log.state, viewer=ADMINISTRATOR, problems=0)
+    gauges = at_once(gauges_of(log.state, viewer=ADMINISTRATOR, problems=0))
     assert gauges.idempotency_keys == 3
     assert gauges.most_keys == 3
     use(log, 3)

@@ -10,6 +10,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Forbidden, Invalid, QueueFull
 from slimjobs.core.decide.runs import delays
 from slimjobs.core.decide.runs.trigger import MAX_LANES, decide_trigger
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
@@ -59,7 +60,9 @@ def admitted(builder):
 
 def gauges(builder):
     return next(
-        row for row in gauges_of(builder.state, viewer=ADMINISTRATOR, problems=0).definitions if row.definition == "fib"
+        row
+        for row in at_once(gauges_of(builder.state, viewer=ADMINISTRATOR, problems=0)).definitions
+        if row.definition == "fib"
     )
 
 

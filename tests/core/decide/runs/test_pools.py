@@ -9,6 +9,7 @@ from slimjobs.core.decide.commands import PausePool
 from slimjobs.core.decide.errors import OutcomeUnknown
 from slimjobs.core.decide.runs import restrictions
 from slimjobs.core.decide.runs.admission import admit, without_pool_slot, would_start
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides
@@ -281,7 +282,7 @@ def test_admission_equals_the_naive_model(seed, monkeypatch):
             blocked = [run for run in due if not model.pools.key_allows(run)]
             assert [run for run in due if "Key" in reasons(builder, run)] == blocked
             assert all(reasons(builder, run).keys() - {"Ahead"} for run in due)
-            gauges = gauges_of(builder.state, viewer=ADMINISTRATOR, problems=0)
+            gauges = at_once(gauges_of(builder.state, viewer=ADMINISTRATOR, problems=0))
             assert sum(each.waiting_for_key for each in gauges.definitions) == len(blocked)
     model.assert_matches(builder.state)
     check_indexes(builder.state)

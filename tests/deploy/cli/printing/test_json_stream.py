@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from slimjobs.client.json_reader import JsonReader, MalformedJson
 from slimjobs.deploy.cli.printing.json_stream import print_array
+from slimjobs.deploy.cli.sources.service_status import read_jobs, read_schedules
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
@@ -30,6 +31,14 @@ def test_chunks_equal_dumps_for_any_block_size(value, block_bytes, depth, indent
 def test_member_skips_the_other_keys():
     reader = reader_of(b'{"a":[1,{"b":2}],"b":[3,4.5e1],"c":{}}')
     assert [value for _ in reader.member("b") for value in reader.values()] == [3, 45.0]
+
+
+@pytest.mark.parametrize("block_bytes", [1, 30, 70, 1000])
+def test_jobs_of_a_status_are_the_same_wherever_the_blocks_end(block_bytes):
+    jobs = [{"Name": name, "Schedules": [{"Name": name}], "Queued": 1} for name in ("a", "b", "c")]
+    content = json.dumps({"Definitions": jobs}).encode()
+    assert list(read_jobs(reader_of(content, block_bytes), [])) == [{"Name": name, "Queued": 1} for name in "abc"]
+    assert list(read_schedules(reader_of(content, block_bytes), [])) == [{"Name": name} for name in "abc"]
 
 
 def test_truncated_input_is_an_error_at_every_length():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping, Sequence
+from operator import attrgetter
 from typing import Any, Final
 
 import msgspec
@@ -122,6 +123,11 @@ _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
 
 _REDACTIONS: Final = tuple((field, field.redact) for field in job_fields.JOB_FIELDS if field.redact is not None)
 
+# A status renders thousands of definitions.
+_DEFINITION_KEYS: Final = tuple(field.key for field in job_fields.DEFINITION_FIELDS)
+_definition_values: Final = attrgetter(*(field.name for field in job_fields.DEFINITION_FIELDS))
+_CONVERTED_FIELDS: Final = tuple(field for field in job_fields.DEFINITION_FIELDS if field.type in _CONVERSIONS)
+
 _FIRST_KEYS: Final = ("Args", "Image", "DependsOn")
 _ORDERED_OVERRIDES: Final = tuple(sorted(job_fields.OVERRIDE_FIELDS, key=lambda field: field.key not in _FIRST_KEYS))
 SCHEDULE_OVERRIDE_FIELDS: Final = tuple(field for field in _ORDERED_OVERRIDES if field in job_fields.RECURRING_FIELDS)
@@ -131,7 +137,10 @@ SCHEDULE_OVERRIDE_FIELDS: Final = tuple(field for field in _ORDERED_OVERRIDES if
 def render_definition(definition: definitions.Definition, viewer: Rights) -> dict[str, Any]:
     """All fields of a definition by key, as this caller may see them."""
     visible = definition if viewer.is_admin else redact(definition)
-    return {field.key: _render(field, getattr(visible, field.name)) for field in job_fields.DEFINITION_FIELDS}
+    rendered = dict(zip(_DEFINITION_KEYS, _definition_values(visible), strict=True))
+    for field in _CONVERTED_FIELDS:
+        rendered[field.key] = _render(field, rendered[field.key])
+    return rendered
 
 
 def render_overrides(overrides: definitions.Overrides, viewer: Rights, shown: Container[str] = ()) -> dict[str, Any]:

@@ -16,7 +16,7 @@ from slimjobs.core.decide.runs.trigger import undefined_name
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.problems.problem import Problem, released_problems
 from slimjobs.core.machine.requests import queries, schedule_search
-from slimjobs.core.machine.stepping import UNLIMITED, StepBudget, Steps
+from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -144,10 +144,11 @@ def preview_edit(query: queries.PreviewEdit, ctx: ReadContext) -> EditEffect | R
     return effects.preview_edit(ctx.state, schedule, query.times, query.catches_up, TimetableCache(), at)
 
 
-def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
+def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Steps[Status]:
     state, caller = ctx.state, query.rights
     is_visible, select = partial(access.may_use_job, state, caller, Right.SEE), partial(_page_of_names, query)
-    shown = listing.status_of_definitions(
+    sees_everything = caller.is_admin and not caller.within
+    definitions = listing.status_of_definitions(
         state,
         is_visible,
         ctx.now_ms,
@@ -157,14 +158,20 @@ def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
         max_queued_rows=ctx.max_rows,
         obstacle=ctx.obstacles(False),
     )
+    shown = []
+    for status in definitions:
+        shown.append(status if sees_everything else _status_without_hidden_runs(state, caller, status))
+        rows = len(status.queue) + len(status.active) + len(status.schedules)
+        yield from ctx.budget.spend(VISITS_PER_JOB * (1 + rows))
     pools = visible_pools(state, caller, with_holders=True)
-    if not caller.is_admin or caller.within:
-        return Status(tuple(_status_without_hidden_runs(state, caller, each) for each in shown), (), pools)
+    if not sees_everything:
+        return Status(tuple(shown), (), pools)
+    yield from ctx.budget.spend(len(state.queues))
     problems = tuple(released_problems(ctx.problems(state)))
     harmless = tuple(each.text for each in problems if each.kind == AttentionKind.HARMLESS_PROBLEM)
     started_by = () if query.job is None else _started_by(state, query.job)
     texts = tuple(each.text for each in problems)
-    return Status(shown, texts, pools, harmless_problems=harmless, started_by=started_by)
+    return Status(tuple(shown), texts, pools, harmless_problems=harmless, started_by=started_by)
 
 
 def _started_by(state: State, job: str) -> tuple[tuple[str, tuple[str, ...]], ...]:
@@ -174,11 +181,12 @@ def _started_by(state: State, job: str) -> tuple[tuple[str, tuple[str, ...]], ..
     return tuple((key, tuple(names)) for key, names in starters.items() if names)
 
 
-def show_gauges(query: queries.ShowGauges, ctx: ReadContext) -> Gauges:
+def show_gauges(query: queries.ShowGauges, ctx: ReadContext) -> Steps[Gauges]:
     """All gauges except those of faults. A role's patterns are not applied yet."""
     state, caller = ctx.state, query.rights
     count = sum(each.kind != AttentionKind.HARMLESS_PROBLEM for each in released_problems(ctx.problems(state)))
-    gauges = gauges_of(state, viewer=caller, problems=count)
+    gauges = yield from ctx.budget.paced(gauges_of(state, viewer=caller, problems=count), VISITS_PER_JOB)
+    yield from ctx.budget.spend(len(state.queues))
     return msgspec.structs.replace(gauges, pools=visible_pools(state, caller, with_holders=False))
 
 

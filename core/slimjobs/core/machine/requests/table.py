@@ -68,7 +68,7 @@ def _show_attention(query: queries.ShowAttention, ctx: QueryContext) -> Steps[qu
 
 def _show_gauges(query: queries.ShowGauges, ctx: QueryContext) -> Steps[Gauges]:
     """The counters are read in the first step, so that they belong to the index of the response."""
-    gauges = reads.show_gauges(query, ctx)
+    gauges = yield from reads.show_gauges(query, ctx)
     yield from ctx.budget.spend(len(ctx.state.schedules.by_id) + len(ctx.state.queues))
     faults = yield from ctx.count_faults()
     missing, skipped = yield from count_missing(ctx.state, ctx.budget)

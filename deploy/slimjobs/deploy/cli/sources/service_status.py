@@ -24,11 +24,31 @@ def read_schedules(reader: JsonReader, shortened: list[str]) -> Iterator[Row]:
     """The schedules in the status. Appends the jobs to `shortened` at which its limit is reached."""
     for _ in reader.member("Definitions"):
         for _ in reader.elements():
-            for _ in reader.member("Schedules"):
-                for count, row in enumerate(reader.values(), 1):
-                    if count == SCHEDULES_IN_STATUS:
-                        shortened.append(row["Name"])
-                    yield row
+            for count, row in enumerate(_schedules_of_job(reader), 1):
+                if count == SCHEDULES_IN_STATUS:
+                    shortened.append(row["Name"])
+                yield row
+
+
+def _schedules_of_job(reader: JsonReader) -> Iterator[Row]:
+    if (job := reader.short_object()) is not None:
+        yield from job["Schedules"]
+    else:
+        for _ in reader.member("Schedules"):
+            yield from reader.values()
+
+
+def _job_without_schedules(reader: JsonReader) -> Row:
+    if (job := reader.short_object()) is not None:
+        job.pop("Schedules", None)
+        return job
+    job = {}
+    for field in reader.members():
+        if field == "Schedules":
+            reader.skip()
+        else:
+            job[field] = reader.value()
+    return job
 
 
 def read_jobs(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
@@ -36,13 +56,7 @@ def read_jobs(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
     for key in reader.members():
         if key == "Definitions":
             for _ in reader.elements():
-                definition = {}
-                for field in reader.members():
-                    if field == "Schedules":
-                        reader.skip()
-                    else:
-                        definition[field] = reader.value()
-                yield definition
+                yield _job_without_schedules(reader)
         elif key == "Pools":
             paused = (each for each in reader.value() if each["Pause"])
             problems += (f"The pool '{each['Name']}' is {run_text.restriction_text(each['Pause'])}" for each in paused)

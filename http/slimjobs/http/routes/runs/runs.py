@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from itertools import batched
 from typing import Final
 from urllib.parse import urlencode
 
@@ -38,6 +39,7 @@ from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, Run
 
 MAX_WAIT_SECONDS: Final = 60.0
 MAX_ROWS: Final = 1000
+DEFINITIONS_PER_STEP: Final = 500
 
 HISTORY_SECONDS: Final = 1.0
 """How long these routes wait for an addition from the history. They respond without it if it is slow or unavailable."""
@@ -215,11 +217,14 @@ async def show_status(
     names = [each.name for each in page]
     # The state forgets a run at the end of its TTL, the history does not.
     last_ended = await from_history(api, context, lambda history: history.last_ended(names).value) or {}
-    definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in page)
-    status = msgspec.structs.replace(reply.value, definitions=definitions)
+    definitions: list[DefinitionStatus] = []
+    for batch in batched(page, DEFINITIONS_PER_STEP, strict=False):
+        definitions += (_with_last_ended(each, last_ended.get(each.name)) for each in batch)
+        await trio.lowlevel.checkpoint()
+    status = msgspec.structs.replace(reply.value, definitions=tuple(definitions))
     link = next_link("/jobs/status", arguments, names[-1] if len(page) < len(reply.value.definitions) else None)
     now_ms = api.service.wall_ms
-    return long_json_response(lambda: status_json(status, caller.rights, now_ms, lazy_array), reply.index, link)
+    return await long_json_response(lambda: status_json(status, caller.rights, now_ms, lazy_array), reply.index, link)
 
 
 def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> DefinitionStatus:

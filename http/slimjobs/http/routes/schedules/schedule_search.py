@@ -108,7 +108,7 @@ async def search(
         return api.refusal(reply, context)
     now_ms = api.service.wall_ms
     paused_jobs = api.service.paused_jobs((each.row.job for each in page.rows), viewer)
-    return long_json_response(lambda: _page_json(page, paused_jobs, viewer, now_ms), reply.index)
+    return await long_json_response(lambda: _page_json(page, paused_jobs, viewer, now_ms), reply.index)
 
 
 def _page_json(page: SchedulePage, paused_jobs: Sequence[str], viewer: Rights, now_ms: int) -> SchedulePageJson:

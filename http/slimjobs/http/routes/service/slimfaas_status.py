@@ -92,7 +92,7 @@ async def show_status(
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
     definitions = reply.value.definitions
-    return long_json_response(lambda: (_job(each, context.rights) for each in definitions), reply.index)
+    return await long_json_response(lambda: (_job(each, context.rights) for each in definitions), reply.index)
 
 
 def _job(status: DefinitionStatus, viewer: Rights) -> SlimFaasJobJson:

@@ -13,7 +13,7 @@ import msgspec
 
 from slimjobs.core.machine.attention.due_work import is_needless, sources_of
 from slimjobs.core.machine.attention.early_warning.estimates import HUNG_PER_SLOWEST, MIN_SUCCESSES
-from slimjobs.core.machine.stepping import StepBudget, Steps
+from slimjobs.core.machine.stepping import VISITS_PER_JOB, StepBudget, Steps
 from slimjobs.eventlog.events.runs import DueTime, RunId
 from slimjobs.projections.definitions.chains import Link
 from slimjobs.projections.queues.holds import min_hold_seconds
@@ -102,11 +102,13 @@ class Backlog:
         return len(self.active) + len(self.queued)
 
     def read(self, jobs: Collection[str], budget: StepBudget) -> Steps[None]:
-        """All runs are those of the first step. Otherwise one that starts between two steps would be lost."""
+        """All runs are those of one step. Otherwise one that starts between two steps would be lost."""
         state = self._state
         queues = _competing_queues(state, jobs)
+        yield from budget.spend(len(queues))
         for queue in queues:
             self._add_job(queue)
+            yield from budget.spend(VISITS_PER_JOB)
         by_version = {number: self.jobs.get(each.name) for number, each in state.versions.items()}
         for run in state.active.values():
             if (job := by_version[run.definition]) is not None:

@@ -39,6 +39,8 @@ class Projection:
         self._ends: list[tuple[int, Task]] = []
         self._waiting: dict[str, list[Task]] = {}
         """By job, a heap of the tasks that lack only a slot."""
+        self._offers = defaultdict[tuple[str, ...], list[Task]](list)
+        """By the pools that they need, a heap with the first waiting task of each job. Some entries are outdated."""
         self._taken_of_key: dict[_Key, int] = {}
         self._waiting_for_key = defaultdict[_Key, list[Task]](list)
         self._started_groups: dict[int, Task] = {}
@@ -59,7 +61,7 @@ class Projection:
         while True:
             while (first := self._take_first()) is not None:
                 self._start(first, self._now)
-                yield from budget.spend(VISITS_PER_START + len(self._waiting) // 4)
+                yield from budget.spend(VISITS_PER_START + len(self._offers) // 4)
             times = [heap[0][0] for heap in (self._releases, self._delayed, self._ends) if heap]
             if not times:
                 return
@@ -72,6 +74,7 @@ class Projection:
             while self._releases and self._releases[0].at <= self._now:
                 release = heappop(self._releases)
                 self._free[release.slots] += release.number
+                self._offer(release.slots)
             while self._delayed and self._delayed[0][0] <= self._now:
                 self._enqueue(heappop(self._delayed)[1])
 
@@ -82,21 +85,34 @@ class Projection:
             heappush(self._delayed, (task.at, task))
         else:
             heappush(self._waiting.setdefault(task.job.name, []), task)
+            self._offer(task.job.name)
+
+    def _offer(self, job: str) -> None:
+        """Call it when a job may have a new first task, or has got a free slot."""
+        if self._free[job] > 0 and (waiting := self._waiting.get(job)):
+            heappush(self._offers[waiting[0].job.pools], waiting[0])
+
+    def _first_offers(self) -> Iterator[Task]:
+        """For each set of pools that have a free slot, the first task whose job has one too."""
+        for pools, offers in self._offers.items():
+            if all(self._free[pool] > 0 for pool in pools):
+                while offers and not self._is_offered(offers[0]):
+                    heappop(offers)
+                yield from offers[:1]
+
+    def _is_offered(self, task: Task) -> bool:
+        waiting = self._waiting[task.job.name]
+        return self._free[task.job.name] > 0 and bool(waiting) and waiting[0] is task
 
     def _take_first(self) -> Task | None:
         """Removes the next task to start from its queue. None if no task has all its slots."""
-        while heaps := [each for each in self._waiting.values() if self._has_slots(each[0])]:
-            heap = min(heaps, key=lambda each: each[0].rank)
-            task = heappop(heap)
-            if not heap:
-                del self._waiting[task.job.name]
+        while (task := min(self._first_offers(), default=None)) is not None:
+            heappop(self._waiting[task.job.name])
+            self._offer(task.job.name)
             if task.key is None or self._taken_of_key.get((task.job.name, task.key), 0) < (task.job.slots_per_key or 0):
                 return task
             heappush(self._waiting_for_key[task.job.name, task.key], task)
         return None
-
-    def _has_slots(self, task: Task) -> bool:
-        return self._free[task.job.name] > 0 and all(self._free[pool] > 0 for pool in task.job.pools)
 
     def _start(self, task: Task, began_at: int) -> None:
         job = task.job
@@ -123,6 +139,7 @@ class Projection:
 
     def _end(self, task: Task) -> None:
         self._free[task.job.name] += 1
+        self._offer(task.job.name)
         if task.key is not None:
             self._free_key((task.job.name, task.key))
         if task.group is not None:

@@ -96,7 +96,7 @@ def replay(
     match selection:
         case None:
             definitions = listing.status_of_definitions(state, lambda _: True, viewer=ADMINISTRATOR)
-            status = status_json(Status(definitions, ()), ADMINISTRATOR, state.at)
+            status = status_json(Status(tuple(definitions), ()), ADMINISTRATOR, state.at)
             print_status(JsonReader([msgspec.json.encode(status)]), as_json)
         case (name, None):
             if as_json:

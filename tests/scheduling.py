@@ -15,6 +15,7 @@ ONE_AT_A_TIME = (
     "e2e/test_memory_with_groups.py",
     "e2e/test_large_configuration.py",
     "e2e/test_deadline_under_load.py",
+    "e2e/test_many_jobs_under_load.py",
     "e2e/memory_search/*",
 )
 """Each keeps three nodes busy, most with a control plane. One worker runs them all, beside tests that mostly wait."""

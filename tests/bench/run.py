@@ -47,6 +47,7 @@ from tests.bench import (
     what_if,
 )
 from tests.bench.growth import run as growth
+from tests.bench.many_jobs import run as many_jobs
 from tests.bench.on_kubernetes import burst, finished_jobs, gates, latency, sustained
 from tests.bench.table import Row, print_table
 
@@ -77,6 +78,7 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "scaling": (scaling.TITLE, scaling.main),
     "schedules": (schedules.TITLE, schedules.main),
     "missing": (missing.TITLE, missing.main),
+    "many-jobs": (many_jobs.TITLE, many_jobs.main),
     "growth": (growth.TITLE, growth.main),
     "processes": (short_processes.TITLE, short_processes.on_this_machine),
     "processes-guest": (short_processes.GUEST_TITLE, short_processes.in_guest),

@@ -27,6 +27,10 @@ class MovableClock:
         (new := self._link.with_suffix(".new")).symlink_to(str(int(seconds * 1e9)))
         new.replace(self._link)
 
+    def set(self, unix_seconds):
+        """The clock goes on from this time."""
+        self.shift(unix_seconds - time.time())
+
 
 def seconds_to_midday():
     """The shift to 12:20 UTC tomorrow. With it, no day ends during a test, and no hour for 40 minutes.

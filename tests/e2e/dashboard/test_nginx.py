@@ -10,6 +10,7 @@ import os
 import pwd
 import re
 import shlex
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
@@ -17,6 +18,7 @@ from playwright.sync_api import expect
 
 from slimjobs.client import Client, Connector
 from slimjobs.http.middleware.proxies import HIDDEN_PROXY
+from slimjobs.http.middleware.trust import UNKNOWN_USER
 from slimjobs.http.routes.triggers.hooks import HOOK_REFUSED
 from tests.e2e.dashboard.support.browser import confirm, press, visit
 from tests.e2e.dashboard.support.oauth2_proxy import PROGRAMS, oauth2_proxy
@@ -132,6 +134,57 @@ def test_ended_session_is_named_and_a_reload_signs_in_again(page, site):
     page.reload()
     choose_user(page, site, "bob")
     expect(page.get_by_role("banner")).to_contain_text("Live")
+
+
+def test_link_to_a_view_outlasts_the_sign_in(page, site):
+    page.goto(f"{site.url}#/report-daily")
+    choose_user(page, site, "bob")
+    expect(page.get_by_role("heading", level=1)).to_contain_text("report-daily")
+
+
+def test_reader_gets_no_actions_and_no_word_of_an_address(page, site):
+    sign_in(page, site, "carol")
+    visit(page, f"{site.url}#/report-daily")
+    expect(page.get_by_role("heading", level=1)).to_contain_text("report-daily")
+    expect(page.get_by_role("button", name="Trigger")).to_have_count(0)
+    press(page.get_by_role("banner"), "Sign in")
+    expect(page.get_by_role("dialog").locator("p").first).to_contain_text("carol@example.com has the role read.")
+
+
+def test_visitor_without_a_role_is_told_why(page, site):
+    sign_in(page, site, "guest")
+    expect(page.get_by_role("banner")).to_contain_text("Public jobs only")
+    expect(page.get_by_role("main")).not_to_contain_text("report-daily")
+    press(page.get_by_role("banner"), "Sign in")
+    page.get_by_text("Why do I need one?").click()
+    expect(page.get_by_role("dialog")).to_contain_text(UNKNOWN_USER)
+
+
+def test_action_after_the_session_has_ended_says_so_and_works_after_a_sign_in_elsewhere(context, page, site):
+    sign_in(page, site, "alice")
+    visit(page, f"{site.url}#/payroll")
+    before = len(page.request.get(f"{site.url}job/payroll").json())
+    press(page, "Trigger")
+    expect(page.get_by_role("dialog")).to_be_visible()
+    context.clear_cookies()
+    press(page.get_by_role("dialog"), "Trigger")
+    expect(page.get_by_role("dialog")).to_contain_text("Your session has probably ended")
+    with closing(context.new_page()) as other:
+        sign_in(other, site, "alice")
+    confirm(page, "Trigger")
+    assert len(page.request.get(f"{site.url}job/payroll").json()) == before + 1
+
+
+def test_open_page_forgets_what_the_previous_visitor_saw(context, page, site):
+    sign_in(page, site, "alice")
+    expect(page.get_by_role("main")).to_contain_text("payroll")
+    context.clear_cookies()
+    expect(page.locator("#session")).to_contain_text("Signed out")
+    with closing(context.new_page()) as other:
+        sign_in(other, site, "carol")
+    expect(page.get_by_role("banner")).to_contain_text("carol@example.com")
+    expect(page.get_by_role("main")).to_contain_text("report-daily")
+    assert "payroll" not in page.content()
 
 
 def test_responses_of_other_proxies_tell_an_ended_session_from_an_outage(page, tmp_path):

@@ -12,6 +12,8 @@ from tests.support.mock_server import MockHandler, MockServer
 
 MANY_GROUPS = ",".join([*(str(uuid.uuid5(uuid.NAMESPACE_OID, str(each))) for each in range(199)), "ops"])
 GROUPS = {"alice": "staff", "bob": "staff,ops", "carol": "staff", "dave": MANY_GROUPS, "guest": ""}
+# The sign-in page of oauth2-proxy also adds the URL's fragment to `rd`, since no server gets it.
+KEEP_FRAGMENT = "<script>for (const link of document.links) link.href += encodeURIComponent(location.hash)</script>"
 
 
 class Handler(MockHandler):
@@ -21,7 +23,7 @@ class Handler(MockHandler):
         if path == "/oauth2/sign_in":
             back = self.headers["X-Auth-Request-Redirect"]
             links = (f'<a href="/oauth2/start?{urlencode({"user": each, "rd": back})}">{each}</a>' for each in GROUPS)
-            self.respond(200, " ".join(links).encode(), {"Content-Type": "text/html"})
+            self.respond(200, " ".join([*links, KEEP_FRAGMENT]).encode(), {"Content-Type": "text/html"})
         elif path == "/oauth2/start":
             given = dict(parse_qsl(query))
             self.respond(

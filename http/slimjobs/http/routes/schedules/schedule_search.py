@@ -34,7 +34,8 @@ SEARCH_TEXT: Final[Parameter[str]] = Parameter(
     schema={"type": "string", "maxLength": MAX_TEXT_CHARACTERS},
     example="customer-17",
     description="Only schedules with this text in their job, alias, expression, time zone, arguments, parameters or "
-    "owner, ignoring case. It can also be an id, `paused`, `ended`, or a time such as `02:30`.",
+    "owner, ignoring case. It can also be an id, a start or an end, a time such as `02:30`, a weekday, a month, a "
+    "source, a last outcome, `paused`, `ended`, `missing` or `cannot run`.",
     parse=lambda text: text.strip() if len(text) <= MAX_TEXT_CHARACTERS else None,
     default="",
     expected=f"a text of at most {MAX_TEXT_CHARACTERS} characters",

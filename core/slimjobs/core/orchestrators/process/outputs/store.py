@@ -111,23 +111,18 @@ class OutputStore:
             return self._open(uid, attempt, now_ms)
 
     def _open(self, uid: str, attempt: int, now_ms: int) -> OpenOutput | None:
-        rows = self.select(
-            "SELECT id, gap_cause, size > ?, (SELECT uid FROM outputs row WHERE row.id = outputs.id), "
-            "track, gap_start, gap_end, length FROM outputs LEFT JOIN tracks ON output = id "
-            "WHERE uid = ? AND attempt = ? AND expires_at > ?",
-            (ROW_BYTES, uid, attempt, now_ms),
-        )
+        rows = self.select(_OPENING, (ROW_BYTES, uid, attempt, now_ms))
         if not rows:
             self._check_labels(now_ms)
             return None
         output, cause, has_blocks, uid_in_table = rows[0][:4]
-        extents = {row[4]: Extent(*row[5:]) for row in rows if row[4] is not None}
+        extents = {row[4]: Extent(*row[5:8]) for row in rows if row[4] is not None}
         if uid_in_table != uid or (has_blocks and TEXT not in extents) or not all(map(is_valid, extents.values())):
             self._repair("the rows of an output contradict each other")
         text, times = (
             _StoredTrack(self, (output, uid, track), extents.get(track, Extent(0, 0, 0))) for track in (TEXT, TIMES)
         )
-        if text.exceeds_extent() or times.exceeds_extent():
+        if not (text.take_last_block(*rows[0][8:10]) and times.take_last_block(*rows[0][10:12])):
             self._repair("the blocks of an output contradict its length")
         return _StoredOutput(text, times, cause or DISK)
 
@@ -277,6 +272,17 @@ def _is_out_of_space(error: sqlite3.Error | OSError) -> bool:
 
 
 _BLOCK: Final = "position, CAST(zlib AS BLOB)"  # one changed bit makes it a text, which cannot be decoded
+_LAST_BLOCK: Final = "(SELECT rowid FROM blocks WHERE output = id AND track = {} ORDER BY position DESC LIMIT 1)"
+_OPENING: Final = f"""
+    SELECT id, gap_cause, size > ?, (SELECT uid FROM outputs row WHERE row.id = outputs.id),
+        tracks.track, gap_start, gap_end, length,
+        text.position, CAST(text.zlib AS BLOB), times.position, CAST(times.zlib AS BLOB)
+    FROM outputs LEFT JOIN tracks ON tracks.output = id
+    LEFT JOIN blocks AS text ON text.rowid = {_LAST_BLOCK.format(TEXT)}
+    LEFT JOIN blocks AS times ON times.rowid = {_LAST_BLOCK.format(TIMES)}
+    WHERE uid = ? AND attempt = ? AND expires_at > ?"""
+"""A small output needs no other query. That counts when thousands are searched."""
+
 _OLDEST_OF_LARGEST: Final = "WHERE job = (SELECT job FROM jobs ORDER BY size DESC LIMIT 1) ORDER BY id"
 
 
@@ -297,14 +303,15 @@ class _StoredTrack:
             self._load(position)
         return self._block[position - self._start : position - self._start + size]
 
-    def exceeds_extent(self) -> bool:
-        """Whether its last block ends after its length."""
-        output, _, track = self._key
-        query = f"SELECT {_BLOCK} FROM blocks WHERE output = ? AND track = ? ORDER BY position DESC LIMIT 1"
-        for start, block in self._store.select(query, (output, track)):
-            with suppress(zlib.error, TypeError):  # reading reports it
-                return bool(start + len(zlib.decompress(block)) > self._extent.end)
-        return False
+    def take_last_block(self, start: Any, compressed: Any) -> bool:
+        """Hold the last block for the first read, if there is one. False if it ends after the track's length."""
+        with suppress(zlib.error, TypeError):  # reading reports damage
+            content = zlib.decompress(compressed)
+            if start + len(content) > self._extent.end:
+                return False
+            if type(start) is int:
+                self._start, self._block = start, content
+        return True
 
     def after_damage(self, position: int) -> int:
         output, _, track = self._key

@@ -37,29 +37,48 @@ WORKING_TREE: Final = from_tree("current", REPOSITORY)
 def main(runs: int = 10_000, megabytes: int = 1000) -> list[Row]:
     with tempfile.TemporaryDirectory(dir=".") as folder:
         root = Path(folder).resolve()
-        settings = {"SlimData__Directory": str(root / "data"), "SlimFaas__JobsConfiguration": configuration(JOBS)}
-        with Node(settings, build=WORKING_TREE) as node:
-            return [*_small(node.ready(), runs), *_large(node, root, megabytes // OUTPUT_MEGABYTES)]
+        outputs = megabytes // OUTPUT_MEGABYTES
+        store_outputs(root, runs, outputs)
+        return measure(root, runs, outputs)
+
+
+def _node(root: Path) -> Node:
+    settings = {"SlimData__Directory": str(root / "data"), "SlimFaas__JobsConfiguration": configuration(JOBS)}
+    return Node(settings, build=WORKING_TREE)
+
+
+def store_outputs(root: Path, runs: int, outputs: int) -> None:
+    _write_text(root / "text")
+    subprocess.run(["gzip", "--keep", root / "text"], check=True)
+    with _node(root) as node:
+        client = node.ready().client
+        for numbers in batched(range(runs), 1000, strict=False):
+            created = client.request("POST", "/jobs", [{"Name": "small", "Args": [f"#{each}."]} for each in numbers])
+            client.wait(created.body[-1]["Id"])
+        for _ in range(outputs):
+            client.wait(client.trigger("large", [str(root / "text")]))
+        until(lambda: not any((node.directory / "runner/outputs").iterdir()), "the output is stored", 600, pause=0.5)
+        node.stop()
+
+
+def measure(root: Path, runs: int, outputs: int) -> list[Row]:
+    """With a new node, whose peak of memory is then that of the searches."""
+    with _node(root) as node:
+        before = memory_mib(node.ready().pid, "VmHWM")
+        rows = [*_small(node, runs), *_large(node, root / "text", outputs)]
+        peak = memory_mib(node.pid, "VmHWM")
+    goal = with_result("within 76 MiB", peak <= 76, "memory")
+    return [*rows, Row("the node's memory", f"peak {peak:.1f} MiB, from {before:.1f} MiB", goal)]
 
 
 def _small(node: Node, runs: int) -> Iterator[Row]:
-    for numbers in batched(range(runs), 1000, strict=False):
-        created = node.client.request("POST", "/jobs", [{"Name": "small", "Args": [f"#{each}."]} for each in numbers])
-        node.client.wait(created.body[-1]["Id"])
-    _until_stored(node)
     seconds, processor = _timed(node, _grep(node, "order #7.", "small"))
     goal = with_result("10,000 in 3 s", seconds * 10_000 / runs <= 3, "processor time")
     yield Row(f"{runs:,} stored outputs of one line", f"{seconds:.2f} s, {processor:.2f} s of processor time", goal)
     yield _beside_triggers(node, "these", _grep(node, "order #7.", "small"))
 
 
-def _large(node: Node, root: Path, outputs: int) -> Iterator[Row]:
-    text = root / "text"
-    _write_text(text)
-    for _ in range(outputs):
-        node.client.wait(node.client.trigger("large", [str(text)]))
-    _until_stored(node)
-    subprocess.run(["gzip", "--keep", text], check=True)
+def _large(node: Node, text: Path, outputs: int) -> Iterator[Row]:
     for options in ((), ("-i",)):
         ours = _timed(node, _grep(node, "order 4711 ", "large", *options))
         theirs = _timed(node, ["zgrep", "-F", *options, "order 4711 ", *[f"{text}.gz"] * outputs])
@@ -67,8 +86,6 @@ def _large(node: Node, root: Path, outputs: int) -> Iterator[Row]:
         what = " ".join((f"{outputs * OUTPUT_MEGABYTES:,} MB", *options))
         yield Row(what, shown, at_most(2, ours[0] / theirs[0], "as long"))
     yield _beside_triggers(node, "this", _grep(node, "order 4711 ", "large"))
-    peak = memory_mib(node.pid, "VmHWM")
-    yield Row("the node's memory", f"peak {peak:.1f} MiB", with_result("within 76 MiB", peak <= 76, "memory"))
 
 
 def _write_text(path: Path) -> None:
@@ -83,10 +100,6 @@ def _write_text(path: Path) -> None:
             )
             file.write("\n")
         file.write("shipped order 4711 at last\n")
-
-
-def _until_stored(node: Node) -> None:
-    until(lambda: not any((node.directory / "runner/outputs").iterdir()), "the output is stored", 600, pause=0.5)
 
 
 def _grep(node: Node, *arguments: str) -> list[str]:

@@ -21,6 +21,7 @@ WRITE = shlex.join([sys.executable, "-c", "import os, sys; os.write(1, eval(sys.
 JOBS = {
     "held": PYTHON | {"Command": held_command(f'{WRITE} "$1"; hold; {WRITE} "$2"'), "NumberParallelJob": 5},
     "live": PYTHON | {"NumberParallelJob": 5},
+    "twice": PYTHON | {"BackoffLimit": 1},
     "stored": PYTHON | {"TtlSecondsAfterFinished": 1},
     "kept": PYTHON | {"TtlSecondsAfterFinished": 1, "StoreOutputDays": 0, "KeepSucceededOutputBytes": 100},
 }
@@ -199,3 +200,17 @@ def test_broken_search_says_so_and_can_be_repeated(page, served):
     expect(status(page)).to_have_text("The output broke off after 1 line, so matches may be missing.")
     press(page, "Search")
     expect(status(page)).to_have_text("Found in 0 of 1 line.")
+
+
+def test_search_covers_all_attempts_and_names_the_one_that_it_could_not_read(page, served, tmp_path, failing_requests):
+    mark = tmp_path / "mark"
+    program = f"import os; again = os.path.exists('{mark}'); open('{mark}', 'w'); print('got', again); exit(not again)"
+    visit(page, f"{served.url}/#runs/{ended(served, 'twice', program)}?attempt=1")
+    search(page, "got")
+    expect(found(page)).to_have_text(["Attempt 2", "1 got True", "Attempt 1", "1 got False"])
+    expect(status(page)).to_have_text("Found in 2 of 2 lines.")
+    page.route("**/logs?attempt=1*", lambda route: route.abort(), times=1)
+    press(page, "Search")
+    expect(status(page)).to_have_text("Found in 1 of 1 line. Attempt 1: The service does not respond.")
+    page.get_by_role("link", name="Attempt 1").click()
+    expect(page.get_by_role("log")).to_have_text("got False")

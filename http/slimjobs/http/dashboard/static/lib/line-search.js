@@ -1,4 +1,5 @@
-// Finds lines in a text that arrives in pieces, like `grep -F -i -n -C 2`. It holds only one page of them.
+// Finds lines in a text that arrives in pieces, like `grep -F -i -n -C 2`. It holds only one page of them,
+// which may be from several attempts.
 
 import { timeLabel, withoutTime } from "./output-stream.js";
 import { withoutCodes } from "./terminal.js";
@@ -10,6 +11,7 @@ const CONTEXT_CHARACTERS = 300;
 
 /**
  * @typedef {object} FoundLine
+ * @property {number} attempt
  * @property {number} number counted from 1
  * @property {string} time empty if it has none
  * @property {string} before
@@ -26,7 +28,10 @@ export class LineSearch {
 
   #pattern;
   #skip;
-  #hasTimes;
+  #hasTimes = false;
+  #attempt = 0;
+  /** That of the attempt's last line so far. */
+  #number = 0;
   #unfinished = "";
   /** @type {string[]} the latest lines, unless they are in `found` */
   #previous = [];
@@ -35,12 +40,24 @@ export class LineSearch {
   /**
    * @param {string} wanted
    * @param {number} skip the number of matching lines before the page
-   * @param {boolean} hasTimes whether lines begin with a time, which is not searched
    */
-  constructor(wanted, skip, hasTimes) {
+  constructor(wanted, skip) {
     this.#pattern = new RegExp(wanted.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"), "i");
     this.#skip = skip;
+  }
+
+  /**
+   * Begins the output of an attempt.
+   *
+   * @param {number} attempt
+   * @param {boolean} hasTimes whether lines begin with a time, which is not searched
+   */
+  begin(attempt, hasTimes) {
+    this.#attempt = attempt;
     this.#hasTimes = hasTimes;
+    this.#number = 0;
+    this.#contextEnd = 0;
+    this.#previous = [];
   }
 
   /** @param {string} piece */
@@ -57,7 +74,8 @@ export class LineSearch {
 
   /** @param {string} line */
   #addLine(line) {
-    const number = ++this.lineCount;
+    this.lineCount++;
+    const number = ++this.#number;
     const placeOnPage = this.#pattern.test(this.#textOf(line)) ? ++this.matchCount - this.#skip : 0;
     if (placeOnPage > 0 && placeOnPage <= MATCHES_PER_PAGE) this.#contextEnd = number + CONTEXT_LINES;
     this.#previous.push(line);
@@ -82,6 +100,7 @@ export class LineSearch {
     const { 0: match, index } = this.#pattern.exec(text) ?? { 0: "", index: 0 };
     const [start, end] = [Math.max(0, index - CONTEXT_CHARACTERS), index + match.length + CONTEXT_CHARACTERS];
     return {
+      attempt: this.#attempt,
       number,
       time: this.#hasTimes ? timeLabel(line) : "",
       before: (start > 0 ? "…" : "") + text.slice(start, index),

@@ -91,7 +91,7 @@ export class OutputCard {
       return card("Output", null, note(hasEnded(run) ? never : "The output appears here once the run has started."));
     }
     const attempts = run.Attempts > 1 && this.#attemptLinks(run);
-    const isKept = run.AttemptList.some((each) => each.Number === this.#attemptOf(run) && each.OutputKept);
+    const isKept = run.AttemptList.some((each) => each.OutputKept && this.#shows(run, each.Number));
     if (!isKept && run.Events.some((event) => event.Type === "RunDeleted"))
       return card("Output", attempts, note("The output was deleted with the run."));
     const content = this.#content;
@@ -153,8 +153,16 @@ export class OutputCard {
 
   /** @param {Run} run */
   #attemptOf(run) {
-    const wanted = Number(this.#query.attempt);
+    const wanted = this.#query.q ? run.Attempts : Number(this.#query.attempt); // a search begins with the last
     return Number.isInteger(wanted) && wanted >= 1 ? Math.min(run.Attempts, wanted) : run.Attempts;
+  }
+
+  /**
+   * @param {Run} run
+   * @param {number} attempt
+   */
+  #shows(run, attempt) {
+    return Boolean(this.#query.q) || attempt === this.#attemptOf(run);
   }
 
   /** @param {Run} run */
@@ -166,8 +174,8 @@ export class OutputCard {
   #attemptLinks(run) {
     const choices = Array.from({ length: run.Attempts }, (_, index) => index + 1).map((each) => [
       each === 1 ? "Attempt 1" : String(each),
-      urlWith({ attempt: each < run.Attempts ? each : null, skip: null }),
-      each === this.#attemptOf(run),
+      urlWith({ attempt: each < run.Attempts ? each : null, q: null, skip: null }),
+      !this.#query.q && each === this.#attemptOf(run),
     ]);
     return segments("Attempt", choices);
   }

@@ -22,6 +22,7 @@ import {
   timeFilter,
 } from "../parts/lists.js";
 import { noMatchHint } from "../parts/pasted-filters.js";
+import { RunsOutputSearch } from "../parts/runs-output-search.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { exactFilterOffer } from "../parts/search-warning.js";
 import { button, buttons, loaded, pageHeader } from "../parts/widgets.js";
@@ -111,6 +112,8 @@ export function runsView(query) {
 
   const page = new Source(loadSearch);
   const jobs = jobFilter(query);
+  // Selections and exports cannot filter by output, so its search has neither.
+  const output = query.grep ? new RunsOutputSearch(query.grep, filter) : null;
 
   function setSelected(runs, isSelected) {
     for (const run of runs) selected[isSelected ? "add" : "delete"](run.Id);
@@ -195,9 +198,10 @@ export function runsView(query) {
   }
 
   const draw = () => [
-    pageHeader("Runs", null, csvButton("runs", { ...filter, allColumns: true })),
+    pageHeader("Runs", null, !output && csvButton("runs", { ...filter, allColumns: true })),
     filterForm([
       textFilter("Arguments or id", "q", query, "Search", "search"),
+      textFilter("Text in the output", "grep", query, "Any", "parameter"),
       textFilter("Parameter", "param", query, "NAME=VALUE", "parameter"),
       jobs.field(),
       choiceFilter("Status", "status", query, STATUSES),
@@ -209,10 +213,11 @@ export function runsView(query) {
     ]),
     linkedFilters(filter),
     exactFilterOffer(filter),
-    gapNotice(page.value?.gaps, { from: startOf(filter), to: filter.to }),
-    h("section", { class: "card", "aria-label": "Results" }, loaded(page, list)),
+    gapNotice((output ?? page.value)?.gaps, { from: startOf(filter), to: filter.to }),
+    h("section", { class: "card", "aria-label": "Results" }, output ? output.draw() : loaded(page, list)),
     selected.size > 0 && page.value && selectionBar(page.value),
   ];
 
-  return { title: "Runs", section: "Runs", awaited: [page], optional: [jobs.source], draw };
+  const afterDraw = () => output?.advance();
+  return { title: "Runs", section: "Runs", awaited: output ? [] : [page], optional: [jobs.source], draw, afterDraw };
 }

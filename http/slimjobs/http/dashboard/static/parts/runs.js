@@ -53,7 +53,13 @@ export const ranFor = (run) => (hasStarted(run) ? between(run.StartTimestamp, ru
 export const isDismissed = (run) =>
   statusOf(run) === "Failed" && Boolean(run.Dismissal) && run.DismissedWhileOpen !== false;
 
-export const runStatus = (run) => (isDismissed(run) ? status("Failed", "neutral") : status(statusOf(run)));
+/** The success that has done the work of a failed run, if the history names one. */
+export const doneBy = (run) => run.SucceededRetry ?? run.MadeUpBy ?? run.SettledBy;
+
+export const isOpenFailure = (run) => statusOf(run) === "Failed" && !isDismissed(run) && !doneBy(run);
+
+export const runStatus = (run) =>
+  statusOf(run) === "Failed" && !isOpenFailure(run) ? status("Failed", "neutral") : status(statusOf(run));
 
 function progressText({ Total: total, Succeeded: succeeded, Failed: failed }) {
   if (succeeded + failed === total) return `${failed ? `${number(failed)} of ` : ""}${count(total, "item")}`;
@@ -78,11 +84,12 @@ function statusDetail(run) {
   return shorten(run.Status === "Failed" ? (run.error?.cause ?? causeText(run)) : run.Reason, 40);
 }
 
-/** Says that another run has taken over the work of this one, or that somebody has given it up. */
+/** Says that another run has taken over or done the work of this one, or that somebody has given it up. */
 export function sequelBadges(run) {
   const retried = Boolean(run.Retried || run.Retries?.length) && "Retried";
   const successor = run.RequeuedAs ? "Requeued" : run.ReplacedBy ? "Replaced" : retried;
-  return [isDismissed(run) && "Dismissed", successor].filter(Boolean).map((text) => badge(text));
+  const done = doneBy(run) && h("a", { class: "badge good", href: runUrl(run.Job, doneBy(run).Id) }, "Work done");
+  return [...[isDismissed(run) && "Dismissed", successor].filter(Boolean).map((text) => badge(text)), done];
 }
 
 /** `error`, and a dismissal in `status`, need runs from `withErrors`. */

@@ -19,9 +19,11 @@ import { areItemsRepaired, failedItemsCard, loadFailedItems, progressCard } from
 import { OutputCard } from "../parts/output-card.js";
 import { parameterValues } from "../parts/parameters.js";
 import {
+  doneBy,
   hasStarted,
   isDelayed,
   isDismissed,
+  isOpenFailure,
   latenessText,
   ranFor,
   runStatus,
@@ -87,16 +89,20 @@ async function loadRun(id, knownJob, before) {
   return { ...run, failedItems, isRepaired, live: isGone ? null : await loadLive(run.Job) };
 }
 
-/** Leads to the run that has taken over the work of this one, if there is one. */
-function successorButton(run) {
-  const id = run.Retries.at(-1) ?? run.RequeuedAs ?? run.ReplacedBy;
-  const name = id === run.RequeuedAs ? "next try" : id === run.ReplacedBy ? "replacement" : "retry";
-  return id && h("a", { class: "button primary", href: runUrl(run.Job, id) }, `Open ${name}`);
+function successorName(run, id) {
+  if (id === run.RequeuedAs) return "next try";
+  if (id === run.ReplacedBy) return "replacement";
+  return run.Retries.includes(id) ? "retry" : "successful run";
 }
 
-/** A requeued run is no failure yet, and a retry or a make-up that has succeeded leaves nothing to dismiss. */
-const isDismissible = (run) =>
-  statusOf(run) === "Failed" && !(isDismissed(run) || run.RequeuedAs || run.SucceededRetry || run.MadeUpBy);
+/** Leads to the run that has done or taken over the work of this one, if there is one. */
+function successorButton(run) {
+  const id = doneBy(run)?.Id ?? run.Retries.at(-1) ?? run.RequeuedAs ?? run.ReplacedBy;
+  return id && h("a", { class: "button primary", href: runUrl(run.Job, id) }, `Open ${successorName(run, id)}`);
+}
+
+/** A requeued run is no failure yet. */
+const isDismissible = (run) => isOpenFailure(run) && !run.RequeuedAs;
 
 /** Whether an external viewer may only look at the run. A run of an older release lacks `External`, and is open. */
 const isOffLimits = (run) => isExternal() && run.LogEvents[0]?.External === false;
@@ -171,7 +177,8 @@ function dismissalNotice({ At: at, Caller: caller, Reason: reason }) {
   return notice("dismissal", "neutral", "It was dismissed at ", time(at), caller && ` by ${callerName(caller)}`, ending);
 }
 
-const isOpenFailure = (run) => statusOf(run) === "Failed" && !isDismissed(run);
+const doneNotice = (job, { Id: id, FinishTimestamp: at }) =>
+  notice("done", "good", "Its work was done by ", runLink(job, id), " at ", time(at), ".");
 
 function outcomeNotice(run) {
   const event = (type) => run.Events.findLast((each) => each.Type === type);
@@ -179,6 +186,7 @@ function outcomeNotice(run) {
   return [
     failure && notice("failure", isOpenFailure(run) ? "bad" : "neutral", causeFirst(run, failure) ?? failure.Detail),
     run.SucceededLate && notice("late", "waiting", `It succeeded ${latenessText(run)}.`),
+    doneBy(run) && doneNotice(run.Job, doneBy(run)),
     isDismissed(run) && dismissalNotice(run.Dismissal),
     run.Status === "ImagePullBackOff" && notice("image", "bad", event("ImageNotPulled")?.Detail ?? run.Reason),
     deletion &&

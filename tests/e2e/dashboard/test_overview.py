@@ -226,7 +226,7 @@ def test_new_user_gets_no_empty_cards(page, tmp_path):
     headings = page.get_by_role("heading", level=2)
     with node(tmp_path / "empty") as empty:
         visit(page, empty.url)
-        expect(headings).to_have_text(["Jobs", "Pools"])
+        expect(headings).to_have_text(["Jobs"])
         expect(card(page, "Jobs")).to_contain_text("There are no jobs. Declare them in the jobs configuration.")
         expect(page.locator(".figures")).to_have_count(0)
         page.goto("about:blank")

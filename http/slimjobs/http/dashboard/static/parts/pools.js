@@ -4,7 +4,7 @@ import { openPoolPause, resumePool } from "../dialogs/queues.js";
 import { lazy } from "../lib/dom.js";
 import { count, duration, number, SECOND } from "../lib/format.js";
 import { may } from "../lib/service.js";
-import { ALL_POOL, describeRestriction, slotsMeter } from "./jobs.js";
+import { ALL_POOL, DEFAULT_JOB, describeRestriction, slotsMeter } from "./jobs.js";
 import { pageButtons, pageOf } from "./paging.js";
 import { badge, button, card, jobLink, joined, link, notice, quiet, table } from "./widgets.js";
 
@@ -58,9 +58,12 @@ export const poolsTable = (pools) =>
     (pool) => pool.Name,
   );
 
-/** Nothing unless a pool is declared or paused, or the viewer may pause `all`. */
+/** The default definition exists also in a service that has no jobs. */
+const hasWork = (pool) => pool.Occupied + pool.Queued > 0 || pool.Jobs.some((job) => job !== DEFAULT_JOB);
+
+/** Nothing unless a pool is declared or paused, or the viewer has jobs to pause with `all`. */
 export function poolsCard(pools = []) {
-  if (!pools.some((pool) => pool.Slots || pool.Pause || may("admin"))) return null;
+  if (!pools.some((pool) => pool.Slots || pool.Pause || (may("admin") && hasWork(pool)))) return null;
   const page = pageOf(pools, PAGE_SIZE, "poolPage");
   return lazy(card("Pools"), page, () => [poolsTable(page.items), pageButtons(page, "pools")]);
 }

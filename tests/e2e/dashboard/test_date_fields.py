@@ -54,6 +54,30 @@ def test_wrong_year_in_a_form_sends_nothing(page, service, opener, label, action
     assert written == []
 
 
+@pytest.mark.parametrize(
+    ("opener", "label", "value", "error"),
+    [
+        ("Trigger", "Not before", "2029-01-08T10:30", "This time has passed"),
+        ("Trigger", "Not before", "2030-01-06T23:00", "This time has passed"),
+        ("Pause queue", "Until", "2029-01-08T10:30", "must be in the future"),
+        ("Add schedule", "First day", "2029-01-08", "This day has passed"),
+        ("Add schedule", "Last day", "2029-01-08", "This day has passed"),
+    ],
+)
+@pytest.mark.usefixtures("failing_requests")
+def test_time_that_has_passed_is_refused(page, service, opener, label, value, error):
+    visit_at_its_time(page, service, "#/sync")
+    press(page, opener)
+    form = page.get_by_role("dialog")
+    if opener == "Add schedule":
+        form.get_by_label("Schedule", exact=True).fill("@daily")
+        expect(form.locator(".preview li")).to_have_count(5)
+    form.get_by_label(label).fill(value)
+    press(form, opener)
+    expect(form.get_by_label(label)).to_have_accessible_description(re.compile(f"^{error}"))
+    assert service.client.request("GET", "/job-schedules/sync").body == []
+
+
 def test_corrected_year_is_accepted(page, service):
     visit_at_its_time(page, service, "#/sync")
     press(page, "Pause queue")

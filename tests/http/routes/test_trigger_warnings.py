@@ -130,3 +130,19 @@ async def test_each_run_of_a_batch_has_its_own_time(client, node):
     for each in (results[0], results[4]):
         assert time_in(each) == (await client.get(f"/job/remind/{each['Id']}")).json["NotBeforeTimestamp"]
     assert (await client.request("POST", "/jobs", batch, headers=key)).json == results
+
+
+@pytest.mark.parametrize(("hours_ago", "warns"), [(2, False), (24 * 365, True)])
+async def test_time_that_has_passed_means_now_and_the_node_says_so(node, client, hours_ago, warns):
+    body = {"NotBefore": node.wall_ms - hours_ago * HOUR_MS}
+    checked = (await client.post("/dry-run/export", body)).json
+    assert checked["NotBeforePassedSeconds"] // 3600 == hours_ago
+    response = await client.post("/job/export", body)
+    assert response.status == 202
+    assert any("NotBefore was 365 days ago" in each for each in response.json.get("Warnings", ())) is warns
+
+
+@pytest.mark.parametrize("seconds_ago", [-3600, 1])
+async def test_present_minute_has_not_passed(node, client, seconds_ago):
+    checked = await client.post("/dry-run/export", {"NotBefore": node.wall_ms - 1000 * seconds_ago})
+    assert "NotBeforePassedSeconds" not in checked.json

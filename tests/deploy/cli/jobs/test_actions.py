@@ -250,7 +250,23 @@ def test_priority_and_delay_are_shown(served, command):
     for listing in ("list", "history"):
         assert f"priority -3, due {local_time(due)}" in command(listing, "echo").out
     assert f"  priority -3\n  due {local_time(due)}\n" in command("show", run.ref).out
-    assert command("run", "--at", "2020-01-01", "echo").err.endswith(", which has passed\n")
+
+
+@pytest.mark.slow
+def test_time_that_has_passed_triggers_nothing(served, command):
+    before = {run.id for run in served.client.runs(job="echo")}
+    hour_ago = int(time.time() - 3600) * 1000
+    for words in (["2020-01-01"], ["2020-01-01", "--dry-run"], ["2020-01-01", "--key", "old"], [str(hour_ago)]):
+        assert "has passed, so nothing was triggered" in command("run", "--at", *words, "echo", code=2).err
+    assert {run.id for run in served.client.runs(job="echo")} == before
+
+
+@pytest.mark.slow
+def test_command_with_a_key_can_be_repeated_after_its_time(command):
+    words = ("run", "--at", str(int(time.time() - 3600) * 1000), "--key", "late", "echo")
+    first = command(*words)
+    assert first.err.endswith(", which has passed\n")
+    assert command(*words).out == first.out
 
 
 @pytest.mark.slow

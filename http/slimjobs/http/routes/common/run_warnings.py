@@ -13,7 +13,8 @@ from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.decide.overrides.references import job_command
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.roles import Rights
-from slimjobs.eventlog.utc import utc_offset_millis
+from slimjobs.eventlog.plural import plural
+from slimjobs.eventlog.utc import DAY_MS, utc_offset_millis
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.state import Version
@@ -37,6 +38,9 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
             continue
         if warning := _argument_warning(version, overrides):
             found[warning] = None
+        days = passed_seconds(api, overrides.not_before) * 1000 // DAY_MS
+        if days:  # a shorter time is usual for a caller that has a backlog
+            found[f"{job}: NotBefore was {days:,} {plural(days, 'day')} ago, so the run is not delayed"] = None
         # Most runs of a large batch differ only in their arguments, which cause no other warnings.
         rest = msgspec.structs.replace(overrides, args=None, parameters=None)
         if checked.get(job) != rest:
@@ -45,6 +49,12 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
         if len(found) >= MAX_WARNINGS:
             break
     return tuple(found)
+
+
+def passed_seconds(api: ApiContext, not_before: int | None) -> int:
+    """How long ago a run's `NotBefore` was. Less than a minute counts as 0, since people type whole minutes."""
+    seconds = 0 if not_before is None else (api.service.wall_ms - not_before) // 1000
+    return seconds if seconds >= 60 else 0
 
 
 def _argument_warning(version: Version, overrides: Overrides) -> str | None:

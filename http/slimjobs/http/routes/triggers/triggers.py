@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 import trio
@@ -38,7 +38,7 @@ from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.common.query_warnings import misplaced_input, query_warnings
-from slimjobs.http.routes.common.run_warnings import early_warning, item_warnings, run_warnings
+from slimjobs.http.routes.common.run_warnings import early_warning, item_warnings, passed_seconds, run_warnings
 from slimjobs.http.routes.parameters import JOB, KEY, Id, Parameter, RouteArguments, in_path
 from slimjobs.http.routes.triggers.trigger_bodies import (
     BATCH_ITEM,
@@ -80,7 +80,10 @@ group: Final = declaration.RouteGroup("runs", right=Right.TRIGGER, ignores_query
 
 @schema_name("DryRun")
 class DryRunJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
-    """The run that a trigger would create. `Queue` names the definition that applies: the job's, or `default`."""
+    """The run that a trigger would create. `Queue` names the definition that applies: the job's, or `default`.
+
+    `NotBeforePassedSeconds` says how long ago the `NotBefore` was, if that is a minute or more.
+    """
 
     job: str
     queue: str
@@ -88,6 +91,16 @@ class DryRunJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
     starts_at_once: bool
     definition: DefinitionJson
     warnings: tuple[str, ...] | None = None
+    not_before_passed_seconds: int | None = None
+
+
+class _Sent(NamedTuple):
+    """What the response to a single trigger needs."""
+
+    reply: Reply
+    run: RunId
+    warnings: tuple[str, ...] = ()
+    not_before: int | None = None
 
 
 @schema_name("MadeOfBatch")
@@ -164,7 +177,7 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     job, sent = arguments[JOB], await _send_single(api, context, arguments, lambda each: api.trigger(each, context))
     if isinstance(sent, HttpResponse):
         return sent
-    reply, run, warnings = sent
+    reply, run, warnings, _ = sent
     if not isinstance(reply.value, RunsAccepted):
         return not_created(api, context, reply, f"/job/{job}", run)
     warnings = _query_warnings(arguments) + warnings
@@ -214,13 +227,14 @@ async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArgu
     )
     if isinstance(sent, HttpResponse):
         return sent
-    job, (reply, _, warnings) = arguments[JOB], sent
+    job, (reply, _, warnings, not_before) = arguments[JOB], sent
     if not isinstance(result := reply.value, DryRun):
         return api.refusal(reply, context)
     definition = definition_json(result.definition, context.rights)
     warnings = query_warnings(arguments.request.query) + warnings
+    passed = passed_seconds(api, not_before)
     checked = DryRunJson(
-        job, result.queue, arguments[REST_OF_PATH], result.starts_at_once, definition, warnings or None
+        job, result.queue, arguments[REST_OF_PATH], result.starts_at_once, definition, warnings or None, passed or None
     )
     return json_response(200, checked, reply.index)
 
@@ -235,7 +249,7 @@ def takes_items(api: ApiContext, context: RequestContext, job: str) -> bool:
 
 async def _send_single(
     api: ApiContext, context: RequestContext, arguments: RouteArguments, send: Callable[[Trigger], Awaitable[Reply]]
-) -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
+) -> _Sent | HttpResponse:
     """Read and send one trigger. Returns the reply, the new id and the warnings.
 
     The items are not returned, so that they take no memory while the caller waits for the run. A large group is handled
@@ -243,26 +257,24 @@ async def _send_single(
     """
     job = arguments[JOB]
 
-    async def submit(
-        command: Trigger | Invalid, has_null_items: bool
-    ) -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
+    async def submit(command: Trigger | Invalid, has_null_items: bool) -> _Sent | HttpResponse:
         if isinstance(command, Invalid):
             return await api.forbidden(job, context) or refusal_response(command, context.path)
         [requested], reply = command.runs, await send(command)
         if not isinstance(reply.value, (RunsAccepted, DryRun)):
-            return reply, requested.run, ()
+            return _Sent(reply, requested.run)
         warnings = tuple(early_warning(due_at) for _, due_at in reply.value.due_early)
         warnings += run_warnings(api, context, [(job, requested.overrides)])
         if requested.items:
             warnings += item_warnings(api, context, job, requested.items)
         if has_null_items and takes_items(api, context, job):  # Go and SQL write an empty list like that
             warnings += (f"{job}: Items is null, which is not an empty list: each job of the group runs once",)
-        return reply, requested.run, warnings
+        return _Sent(reply, requested.run, warnings, requested.overrides.not_before)
 
     if len(arguments.request.body) <= _LONG_GROUP_BYTES or not takes_items(api, context, job):
         return await submit(*_read_single(api, context, arguments))
 
-    async def submit_large() -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
+    async def submit_large() -> _Sent | HttpResponse:
         return await submit(*await trio.to_thread.run_sync(_read_single, api, context, arguments))
 
     return await one_at_a_time(api, context, submit_large)

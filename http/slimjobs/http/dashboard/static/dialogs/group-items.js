@@ -65,7 +65,7 @@ function textOf(items) {
 }
 
 /**
- * The text, and a sentence for each thing that it lacks.
+ * The text, the parameters whose values are hidden, and a sentence if it lacks whole items.
  *
  * @param {Run & {Progress: {Total: number}}} group
  * @param {Definition} definition today's, of the group's job
@@ -81,12 +81,11 @@ export async function itemsLike(group, definition) {
     ...ownInput(run, definitions.get(run.Job), group),
   }));
   const { Total: total } = group.Progress;
-  const hasHiddenValues = runs.some((run) => Object.values(run.Parameters ?? {}).includes(null));
-  const lacks = [
+  const values = runs.flatMap((run) => Object.entries(run.Parameters ?? {}));
+  const hidden = values.filter(([, value]) => value === null).map(([name]) => name);
+  const lack =
     runs.length < total &&
-      `The form lacks ${number(total - runs.length)} of the group's ${count(total, "item")}, which you may not see or ` +
-        "the history no longer has.",
-    hasHiddenValues && "The items lack the values of parameters that you may not see.",
-  ];
-  return { text: textOf(items), lacks: lacks.filter(Boolean) };
+    `The form lacks ${number(total - runs.length)} of the group's ${count(total, "item")}, which you may not see or ` +
+      "the history no longer has.";
+  return { text: textOf(items), hidden: [...new Set(hidden)], lack };
 }

@@ -57,16 +57,25 @@ function argumentsField(definition, args) {
   return element;
 }
 
+/** The entries of `AllowedOverrides` that limit this viewer, or null if nothing does. */
+function allowedOverrides(definition) {
+  const implied = definition.Visibility === "Private" ? ["Parameters"] : null;
+  return may("admin") ? null : (definition.AllowedOverrides ?? implied);
+}
+
+export function mayOverride(definition, key) {
+  if (isGroup(definition) && PROGRAM_KEYS.includes(key)) return false;
+  return allowedOverrides(definition)?.some((entry) => entry.split("/")[0] === key) ?? true;
+}
+
 /**
  * @param definition the job's, as in `GET /jobs/status`
  * @param {{args?: string[], parameters?: object, canDelay?: boolean, items?: Node, more?: Node}} options `items` takes
  *   the place of the arguments in a group, and `more` is added to the rarely used fields
  */
 export function overrideFields(definition, { args, parameters, canDelay, items, more } = {}) {
-  const implied = definition.Visibility === "Private" ? ["Parameters"] : null;
-  const allowed = may("admin") ? null : (definition.AllowedOverrides ?? implied);
-  const applies = (key) => !(isGroup(definition) && PROGRAM_KEYS.includes(key));
-  const allows = (key) => applies(key) && (!allowed || allowed.some((entry) => entry.split("/")[0] === key));
+  const allowed = allowedOverrides(definition);
+  const allows = (key) => mayOverride(definition, key);
   const maxPriority = may("admin") ? MAX_PRIORITY : definition.MaxPriority;
   const maxDelay = may("admin") ? MAX_DELAY_MS : definition.MaxDelaySeconds * SECOND;
   const variables = allowed

@@ -130,8 +130,8 @@ export function timesFields(initial, onPreview) {
     if (ownTimer !== timer) return; // the viewer has typed again
     render(preview, content);
     for (const control of controls) {
-      const isWrongYear = control.validity.customError;
-      markField(control, isWrongYear ? ownError(control) : (errors[`/${control.name}`] ?? ""));
+      const isWrongDay = control.validity.customError;
+      markField(control, isWrongDay ? ownError(control) : (errors[`/${control.name}`] ?? ""));
     }
     onPreview?.(isValid && !controls.some(ownError) ? times : null);
   };
@@ -145,8 +145,8 @@ export function timesFields(initial, onPreview) {
   const controlFor = (name, attributes) => input(name, { value: initial[name], on, ...attributes });
   const expression = controlFor("Schedule", { class: "mono", placeholder: "30 6 * * MON-FRI" });
   const zone = controlFor("TimeZone", { list: "zones", placeholder: "The service's default" });
-  const start = controlFor("NotBefore", { type: boundType(initial.NotBefore) });
-  const end = controlFor("NotAfter", { type: boundType(initial.NotAfter) });
+  const start = controlFor("NotBefore", { type: boundType(initial.NotBefore), "data-ahead": !initial.Id });
+  const end = controlFor("NotAfter", { type: boundType(initial.NotAfter), "data-ahead": !initial.Id });
   const controls = [expression, zone, start, end];
   showPreview();
   return [

@@ -2,22 +2,34 @@
 
 import { create, dryRun, getJson } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
+import { now } from "../lib/format.js";
 import { rememberUrl } from "../lib/urls.js";
 import { isGroup } from "../parts/definition.js";
 import { descriptionOf } from "../parts/description.js";
 import { perform, warn } from "../parts/toasts.js";
 import { notice, quiet, runLink } from "../parts/widgets.js";
-import { openDialog } from "./dialog.js";
+import { fieldError, openDialog } from "./dialog.js";
 import { itemsLike } from "./group-items.js";
 import { overrideFields, overridesOf } from "./overrides.js";
 import { itemsField } from "./parameters.js";
+import { defaultsBox, requireChoice, untakenInput, untakenNotice } from "./untaken-input.js";
 
 /** Opens the form for a job with this definition, optionally with the input of a run and its `itemsLike` filled in. */
 export function openTrigger(job, definition, { Args: args, Parameters: parameters } = {}, items) {
   const verdict = h("div", { class: "verdict good", role: "status" });
+  const untaken = untakenInput({ Args: args, Parameters: parameters }, definition, items?.hidden);
+  const bodyOf = (values) => {
+    requireChoice(untaken, values);
+    return overridesOf({ ...values, UsesDefaults: "" });
+  };
+  const preview = async (body) => {
+    const result = await dryRun(`dry-run/${job}`, { body });
+    if (result.NotBeforePassedSeconds) throw fieldError("NotBefore", "This time has passed. To start now, clear it.");
+    return result;
+  };
   const check = async (values) => {
     render(verdict);
-    const { StartsAtOnce, Warnings = [] } = await dryRun(`dry-run/${job}`, { body: overridesOf(values) });
+    const { StartsAtOnce, Warnings = [] } = await preview(bodyOf(values));
     render(
       verdict,
       `It would be accepted, and ${StartsAtOnce ? "start at once" : "wait in the queue"}.`,
@@ -26,7 +38,9 @@ export function openTrigger(job, definition, { Args: args, Parameters: parameter
   };
   const submit = async (values) => {
     render(verdict);
-    const { Id, Warnings, remark } = await create(`job/${job}`, { body: overridesOf(values) });
+    const body = bodyOf(values);
+    if (body.NotBefore <= now()) await preview(body);
+    const { Id, Warnings, remark } = await create(`job/${job}`, { body });
     warn(Warnings);
     return [remark, `Triggered ${job}: `, runLink(job, Id)];
   };
@@ -34,9 +48,9 @@ export function openTrigger(job, definition, { Args: args, Parameters: parameter
   const taken = items || Object.values(parameters ?? {}).some(Boolean) ? "arguments and parameters" : "arguments";
   const source = items ? "the group and its items, not their" : "the run, not its";
   const origin = args && h("p", null, quiet(`Only the ${taken} are taken from ${source} other overrides.`));
-  const lacks = items?.lacks.map((text) => notice(text, "waiting", text));
+  const lacks = [items?.lack && notice("items", "waiting", items.lack), untakenNotice(untaken)];
   const fields = overrideFields(definition, { args, parameters, canDelay: true, items: itemsField(items?.text) });
-  const form = openDialog(options, descriptionOf(definition), origin, lacks, fields, verdict);
+  const form = openDialog(options, descriptionOf(definition), origin, lacks, fields, defaultsBox(untaken), verdict);
   form?.addEventListener("input", () => render(verdict));
 }
 

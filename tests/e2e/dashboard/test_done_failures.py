@@ -1,6 +1,7 @@
 """A failure whose work is done or given up does not look like one that needs a retry."""
 
 from contextlib import closing
+from datetime import timedelta
 
 import pytest
 from playwright.sync_api import expect
@@ -66,3 +67,15 @@ def test_dismissed_failure_has_a_badge_and_no_main_button(page, service):
     expect(row(page, failed).locator(".badge")).to_have_text("Dismissed")
     visit_at_its_time(page, service, f"#/bill/{failed}")
     expect(page.locator(".page-header .primary")).to_have_count(0)
+
+
+def test_failed_time_that_a_later_one_has_covered_needs_no_retry(page, service):
+    service.client.set_schedule("bill", "acme", "0 * * * *")
+    service.advance(timedelta(minutes=61))
+    [failed] = service.client.runs(job="bill")
+    visit_at_its_time(page, service, f"#/{failed.ref}")
+    expect(page.locator(".page-header .primary")).to_have_text("Retry")
+    service.advance(timedelta(hours=1))
+    expect(page.locator(".page-header .primary")).to_have_count(0)
+    page.locator(".notice", has_text="needs no retry").get_by_role("link", name="a later run").click()
+    expect(row(page, "Succeeded")).to_have_count(1)

@@ -58,6 +58,14 @@ import {
 } from "../parts/widgets.js";
 import { WorkStatusSource, attemptProgressCard, lastTryNotice } from "../parts/work-status.js";
 
+/** Whether a failure is resolved without a run or dismissal that it names, as by its schedule's next success. */
+async function isSuperseded(run) {
+  const hasAnswer = run.Retries.length > 0 || run.RequeuedAs || run.ReplacedBy || !isOpenFailure(run);
+  if (hasAnswer || run.Progress || run.Group || run.NotChecked) return false;
+  const unresolved = await getJson("runs", { id: run.Id, unresolved: "all" }).catch(() => [run]);
+  return unresolved.length === 0;
+}
+
 /** The run from the history, with `live`: what the state has about it, or null once it has left the lists. */
 async function loadRun(id, knownJob, before) {
   const loadLive = (job) =>
@@ -86,7 +94,8 @@ async function loadRun(id, knownJob, before) {
   const isGone = run.Events.some(({ Type }) => Type === "RunsExpired" || Type === "RunDeleted");
   const failedItems = await loadFailedItems(run);
   const isRepaired = !run.SucceededRetry && (await areItemsRepaired(run, failedItems));
-  return { ...run, failedItems, isRepaired, live: isGone ? null : await loadLive(run.Job) };
+  const live = isGone ? null : await loadLive(run.Job);
+  return { ...run, failedItems, isRepaired, isSuperseded: await isSuperseded(run), live };
 }
 
 function successorName(run, id) {
@@ -124,7 +133,7 @@ function controls(run) {
   const operates = may("operate", run.Job);
   const canRetry = hasEnded(run) && (isExternal() ? wasTriggeredExternally(run) : operates);
   const successor = successorButton(run);
-  const needsRetry = run.Status !== "Succeeded" && !successor && !isDismissed(run);
+  const needsRetry = run.Status !== "Succeeded" && !successor && !isDismissed(run) && !run.isSuperseded;
   return [
     mayUse("operate", run.Job) && !isOffLimits(run) && run.live && button("Delete", () => deleteRun(run)),
     mayUse("trigger", run.Job) && !isOffLimits(run) && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
@@ -180,6 +189,11 @@ function dismissalNotice({ At: at, Caller: caller, Reason: reason }) {
 const doneNotice = (job, { Id: id, FinishTimestamp: at }) =>
   notice("done", "good", "Its work was done by ", runLink(job, id), " at ", time(at), ".");
 
+function supersededNotice({ Job: job, Schedule: schedule, FinishTimestamp: from }) {
+  const later = link(runsUrl({ job, schedule, from }), "a later run");
+  return notice("superseded", "neutral", "It needs no retry: ", later, " has taken over its work, or that was given up.");
+}
+
 function outcomeNotice(run) {
   const event = (type) => run.Events.findLast((each) => each.Type === type);
   const [failure, deletion] = [event("RunFailed"), event("RunDeleted")];
@@ -187,6 +201,7 @@ function outcomeNotice(run) {
     failure && notice("failure", isOpenFailure(run) ? "bad" : "neutral", causeFirst(run, failure) ?? failure.Detail),
     run.SucceededLate && notice("late", "waiting", `It succeeded ${latenessText(run)}.`),
     doneBy(run) && doneNotice(run.Job, doneBy(run)),
+    run.isSuperseded && supersededNotice(run),
     isDismissed(run) && dismissalNotice(run.Dismissal),
     run.Status === "ImagePullBackOff" && notice("image", "bad", event("ImageNotPulled")?.Detail ?? run.Reason),
     deletion &&

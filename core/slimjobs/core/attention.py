@@ -56,6 +56,7 @@ class AttentionKind(StrEnum):
 @added(11, "missing", "under_way", "dismiss_command", optional=True)
 @added(12, "holds_up", optional=True)
 @added(12, "late_count", "deadline", "late_schedules", "expected_end", optional=True)
+@added(12, "version", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -108,6 +109,8 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A few of their schedules that have an alias."""
     expected_end: int | None = None
     """For an early warning: when the work with `deadline` is expected to end. `late_count` is then expected too."""
+    version: str = ""
+    """That of its pause, limit or paused schedule, for callers with a role."""
 
     @property
     def is_fault(self) -> bool:

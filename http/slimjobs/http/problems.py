@@ -77,6 +77,12 @@ PROBLEM_TYPES: Final[Mapping[type[errors.Refusal], ProblemType]] = {
         "The current state of the cluster does not allow this",
         errors.NotPossible("Node 'b' is not a member."),
     ),
+    errors.Changed: ProblemType(
+        412,
+        "changed",
+        "What the request acts on has changed since it was read",
+        errors.Changed("The queue 'fibonacci' is now paused: maintenance", "9f86d081884c7d65"),
+    ),
     errors.KeyReused: ProblemType(
         422, "key-reused", "The Idempotency-Key was used with another body", errors.KeyReused()
     ),
@@ -115,6 +121,8 @@ def refusal_response(refusal: errors.Refusal, instance: str, lines: Sequence[int
         members["errors"] = [_error(problem, lines) for problem in refusal.problems]
     if isinstance(refusal, errors.WrongState):
         members |= {"Status": refusal.status, "Reason": refusal.reason}
+    if isinstance(refusal, errors.Changed) and refusal.version:
+        members["Version"] = refusal.version
     if isinstance(refusal, errors.EventsGone):
         members["Oldest"] = refusal.oldest
     if isinstance(refusal, errors.QueueFull | errors.TooManyKeys | errors.DiskFull | errors.Unavailable):

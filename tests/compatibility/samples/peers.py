@@ -9,6 +9,7 @@ from slimjobs.core.decide.commands import (
     ArchiveUpdated,
     CancelRun,
     ClockResetResult,
+    Condition,
     Configure,
     Configured,
     DeclaredDefinition,
@@ -45,6 +46,7 @@ from slimjobs.core.decide.commands import (
     ScheduleCreated,
     ScheduleInForce,
     ScheduleUpdated,
+    Seen,
     SetSchedule,
     StartRun,
     TransferLeadership,
@@ -53,6 +55,7 @@ from slimjobs.core.decide.commands import (
     UpdateArchive,
 )
 from slimjobs.core.decide.errors import (
+    Changed,
     DeclaredElsewhere,
     DiskFull,
     EventsGone,
@@ -405,6 +408,17 @@ REQUESTS = {
     "DismissJob/notices": DismissJob("fib", internal=True, only_notices=True),
     "DismissRun/listed": DismissRun("fib", RUN, True, only_if_listed=True),
     "DismissSchedule/instant": DismissSchedule("fib", SCHEDULE, True, instant=AT),
+    "DismissJob/condition": DismissJob("fib", internal=True, condition=Seen(AT, 3)),
+    "DismissSchedule/condition": DismissSchedule("fib", SCHEDULE, True, condition=Seen(AT, 3)),
+    "DismissRun/condition": DismissRun("fib", RUN, True, repeated=True, condition=Seen(AT, 1)),
+    "RestrictQueue/condition": RestrictQueue(QueueResumed("fib"), condition=Condition("none")),
+    "PausePool/condition": PausePool(PoolResumed("db"), condition=Condition("none")),
+    "RemoveSchedule/condition": RemoveSchedule(
+        "fib", SCHEDULE, True, condition=Condition("none", Grant(Role.OPERATE, "ops"))
+    ),
+    "PauseSchedule/condition": PauseSchedule("fib", SCHEDULE, True, True, condition=Condition("none")),
+    "SetSchedule/condition": SetSchedule(SCHEDULE, "fib", PLAN, True, condition=Condition("none")),
+    "EditSchedule/condition": EditSchedule(SCHEDULE, "fib", PlanPatch(PLAN, ()), True, condition=Condition("none")),
     "DismissJob/note": DismissJob("fib", internal=True, note="OPS-142"),
 }
 
@@ -436,6 +450,8 @@ RESULTS = {
         )
     ),
     "Dismissed/held": Dismissed((AttentionEntry("RunFailed", AttentionSeverity.FAULT, "", "", holds_up=("fib",)),)),
+    "Dismissed/count": Dismissed(count=3),
+    "Dismissed/version": Dismissed((AttentionEntry("QueuePaused", AttentionSeverity.FAULT, "", "", version="none"),)),
     "Dismissed/risk": Dismissed((AttentionEntry("DeadlineAtRisk", AttentionSeverity.NOTICE, "", "", expected_end=AT),)),
     "Dismissed/late": Dismissed(
         (
@@ -771,6 +787,7 @@ REFUSALS = {
     "Forbidden": Forbidden(detail="private", problems=PROBLEMS),
     "UnknownRun": UnknownRun(job="fib", run=RUN, history="It expired."),
     "UnknownSchedule": UnknownSchedule(job="fib", schedule=SCHEDULE),
+    "Changed": Changed("The queue 'fib' is now paused", "9f86d081884c7d65"),
     "UnknownPool": UnknownPool("no such pool"),
     "UnknownQueue": UnknownQueue("fob", "; did you mean 'fib'?"),
     "DeclaredElsewhere": DeclaredElsewhere(job="fib", schedule=SCHEDULE, source=Source.CONFIGURATION),

@@ -47,6 +47,7 @@ async def test_restrictions_are_shown_everywhere(client):
         "/queues/OPEN/pause", {"Until": datetime.fromtimestamp(end, UTC).isoformat(), "Reason": NOTE}
     )
     pause = {"Since": paused.json["Pause"]["Since"], "Until": end * 1000, "Reason": NOTE}
+    pause["Version"] = paused.json["Pause"]["Version"]
     assert (paused.status, paused.json) == (200, {"Name": "open", "Pause": pause, "Limit": None})
     limited = (await limit(client, {"Limit": 1})).json
     status = await status_of(client, "open")

@@ -12,7 +12,9 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.finishing import IsSpared
 from slimjobs.core.decide.schedules import management
 from slimjobs.core.decide.schedules.calendar import Calendar
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.state import State
+from slimjobs.projections.work.missing import Summary
 
 
 class LeaderContext(msgspec.Struct, frozen=True):
@@ -36,6 +38,8 @@ class LeaderContext(msgspec.Struct, frozen=True):
     """
     decide_removal: Callable[[str], Decision | Refusal]
     find_notices: dismissal.FindNotices
+    missing_work: Callable[[str, Rights], Summary]
+    """The sums of a job's list, as this caller sees it."""
 
 
 class DecisionContext(msgspec.Struct, frozen=True, gc=False):

@@ -231,7 +231,7 @@ _ROWS: Final = (
         commands.Dismissed,
         decide=lambda command, ctx: dismissal.decide_for_run(ctx.state, command),
         validate=dismissal.validate_dismissal,
-        is_repeatable=False,
+        is_repeatable=True,
         is_new_work=False,
     ),
     CommandSpec(

@@ -36,6 +36,7 @@ SCHEMAS: Final[Mapping[str, Schema]] = {
             "RetriedAs": {"type": "string"},
             "Objection": {"type": "string"},
             "OtherId": {"type": "string"},
+            "Version": {"type": "string"},
             "Count": {"type": "integer"},
             "Id": {"type": "string"},
             "Location": {"type": "string"},

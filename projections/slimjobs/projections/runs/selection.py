@@ -138,6 +138,10 @@ def _matches_times(run: Run, where: RunFilter) -> bool:
     has_ended = run.ended_at >= 0
     if where.to_ms is not None and run.enqueued_at >= where.to_ms:
         return False
+    if where.admitted_by is not None and run.admitted_at > where.admitted_by:
+        return False
+    if where.ended_by is not None and run.ended_at > where.ended_by:
+        return False
     if where.from_ms is not None:
         is_earlier = (
             run.ended_at < where.from_ms if has_ended else where.strict_from and run.enqueued_at < where.from_ms

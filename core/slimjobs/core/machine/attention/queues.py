@@ -9,6 +9,7 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.stepping import StepBudget, Steps
+from slimjobs.core.versions import restriction_text, restriction_version
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
@@ -31,13 +32,23 @@ def job_entries(
         remedy = yield from remedies.for_overdue(job, budget)
         entries.append(fault(AttentionKind.JOB_OVERDUE, text=text, remedy=remedy, at=since))
     if (pause := state.restrictions.pauses.get(job)) is not None:
-        text = _restriction_text(pause, viewer)
+        text = restriction_text(pause, with_reason=viewer.has_role)
         entries.append(
-            fault(AttentionKind.QUEUE_PAUSED, text=text, remedy=f"slimjobs queue resume {job}", at=pause.until)
+            fault(
+                AttentionKind.QUEUE_PAUSED,
+                text=text,
+                remedy=f"slimjobs queue resume {job}",
+                at=pause.until,
+                version=_version(pause, viewer),
+            )
         )
     if (limit := state.restrictions.limits.get(job)) is not None:
-        text, remedy = _restriction_text(limit, viewer), f"slimjobs queue limit {job} --remove"
-        entries.append(fault(AttentionKind.QUEUE_LIMITED, text=text, remedy=remedy, at=limit.until))
+        text, remedy = restriction_text(limit, with_reason=viewer.has_role), f"slimjobs queue limit {job} --remove"
+        entries.append(
+            fault(
+                AttentionKind.QUEUE_LIMITED, text=text, remedy=remedy, at=limit.until, version=_version(limit, viewer)
+            )
+        )
     return entries
 
 
@@ -45,7 +56,7 @@ def pool_entries(state: State, pools: Iterable[str], viewer: Rights) -> Iterator
     """An entry for each of these pools that is paused."""
     for pool in pools:
         if (pause := state.pools.pauses.get(pool)) is not None:
-            text = f"The pool '{pool}' is {_restriction_text(pause, viewer)}"
+            text = f"The pool '{pool}' is {restriction_text(pause, with_reason=viewer.has_role)}"
             remedy = f"slimjobs pool resume {pool}"
             if pool == POOL_OF_ALL and state.pools.is_paused_copy:
                 text += f". No run starts and no notification is sent. To resume both: {remedy}"
@@ -56,6 +67,7 @@ def pool_entries(state: State, pools: Iterable[str], viewer: Rights) -> Iterator
                 remedy,
                 subject=pool,
                 at=pause.until,
+                version=_version(pause, viewer),
             )
 
 
@@ -65,8 +77,5 @@ def _runs_without_image(state: State, job: str, viewer: Rights) -> Iterator[str]
             yield run_id_text(run.run)
 
 
-def _restriction_text(restriction: Restriction, viewer: Rights) -> str:
-    text = f"limited to {restriction.slots}" if restriction.slots else "paused"
-    if restriction.until is not None:
-        text += f" until {utc_offset_seconds(restriction.until)}"
-    return f"{text}: {restriction.note}" if restriction.note and viewer.has_role else text
+def _version(restriction: Restriction, viewer: Rights) -> str:
+    return restriction_version(restriction) if viewer.has_role else ""

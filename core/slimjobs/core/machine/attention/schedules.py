@@ -19,10 +19,13 @@ from slimjobs.core.machine.attention.missing_fault import SKIP_CAUSES
 from slimjobs.core.machine.attention.pace import DAY_MS
 from slimjobs.core.machine.attention.remedies import make_up
 from slimjobs.core.machine.stepping import StepBudget
+from slimjobs.core.versions import schedule_version
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.roles import EXTERNAL, Rights
 from slimjobs.eventlog.events.schedules import SkipReason, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.schedules.ledger import SKIPS
+from slimjobs.projections.schedules.listing import shown_parameters
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.unmet import MISSED
@@ -34,7 +37,7 @@ _REASONS: Final = {outcome: reason for reason, outcome in SKIPS.items()}
 
 
 def schedule_items(
-    state: State, schedules: Iterable[Schedule], now_ms: int, budget: StepBudget
+    state: State, schedules: Iterable[Schedule], now_ms: int, budget: StepBudget, viewer: Rights = EXTERNAL
 ) -> Iterator[AttentionItem | None]:
     """At most one item for each of these schedules.
 
@@ -47,7 +50,7 @@ def schedule_items(
         is_of_application = schedule.alias and schedule.source is Source.API
         if schedule.is_paused and not is_of_application and not bounds.is_after_end(schedule.plan, now_ms):
             kind = AttentionKind.SCHEDULE_PAUSED
-            describe = partial(_paused_entry, schedule)
+            describe = partial(_paused_entry, state, schedule, viewer)
             yield AttentionItem(kind, False, schedule.job, schedule.paused_since, describe, schedule.schedule)
         elif _has_skip_notice(state, schedule):
             kind = AttentionKind.SCHEDULE_SKIPPED
@@ -90,7 +93,8 @@ def _has_skip_notice(state: State, schedule: Schedule) -> bool:
     return not is_missing and bounds.includes(schedule.plan, instant)  # an edit may have moved its bounds since
 
 
-def _paused_entry(schedule: Schedule) -> AttentionEntry:
+def _paused_entry(state: State, schedule: Schedule, viewer: Rights) -> AttentionEntry:
+    version = schedule_version(schedule.plan, shown_parameters(state, schedule.job), viewer, is_paused=True)
     subject = schedule_id_text(schedule.schedule)
     return AttentionEntry(
         AttentionKind.SCHEDULE_PAUSED,
@@ -100,6 +104,7 @@ def _paused_entry(schedule: Schedule) -> AttentionEntry:
         job=schedule.job,
         subject=subject,
         at=schedule.paused_since,
+        version=version if viewer.has_role else "",
     )
 
 

@@ -114,7 +114,7 @@ class StateEntries:
         yield from map(item_of, (*of_queues, *pool_entries(state, self._own_pools(), viewer)))
         now_ms = max(self._now_ms, state.at)
         visible = (each for each in schedules if each.job in with_schedules)
-        yield from schedule_items(state, visible, now_ms, self._budget)
+        yield from schedule_items(state, visible, now_ms, self._budget, viewer)
         yield from map(item_of, lost_pauses(state, with_schedules, now_ms))
         yield from self.late_work(holdups, of_service)
 

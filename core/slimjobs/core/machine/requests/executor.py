@@ -27,6 +27,7 @@ from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.core.decide.table import COMMANDS
 from slimjobs.core.machine.attention.holdups import HoldupTracker
 from slimjobs.core.machine.attention.listing import notices_to_dismiss
+from slimjobs.core.machine.attention.missing_work import MissingWork
 from slimjobs.core.machine.cluster.level_gate import LevelGate
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.reports import MemberReports
@@ -47,12 +48,14 @@ from slimjobs.core.machine.requests.recent_retries import RecentRetries, failure
 from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.requests.waiters import RunWaiters
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import RecordActors, sole_actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Index, Term
 from slimjobs.projections.views import DryRun
+lazy from slimjobs.core.decide.conditions import with_condition
 
 _DELETION_UNCONFIRMED = Deleted(promised=False)
 _AWAITS_BACKUP = Unavailable("the schedules are being restored from a backup", kind=UnavailableKind.NOT_READY)
@@ -118,6 +121,7 @@ class CommandExecutor:
             find_notices=lambda command, at: notices_to_dismiss(
                 journal.state, command, holdups.holdups(at), at, settings.kept_since(at)
             ),
+            missing_work=lambda job, viewer: at_once(MissingWork(journal.state, viewer).summary(job)),
         )
 
     def on_elected(self) -> None:
@@ -200,7 +204,9 @@ class CommandExecutor:
         is_spared = partial(self._finishing.is_spared, now=now)
 
         def decide_within(limits: Limits) -> Decision | Refusal:
-            return decide(command, DecisionContext(state, limits, now.wall_ms, self._leader, is_spared))
+            context = DecisionContext(state, limits, now.wall_ms, self._leader, is_spared)
+            decision = decide(command, context)
+            return with_condition(command, decision, context) if getattr(command, "condition", None) else decision
 
         # The command passed the memory check before it waited for the disk. A second check would count the memory of
         # its first decision against it.

@@ -23,6 +23,7 @@ ITEM: Final[Parameter[str | None]] = Parameter(
 )
 AFTER: Final = msgspec.structs.replace(CONTINUE, name="after", description="The `Next` of the previous response.")
 LIMIT: Final = integer("limit", 1, 1000, 100, 100, "The most items in the page.")
+WITH_VERSION: Final = switch("withVersion", "Add the `Version` for `ifVersion`. It changes with every event.")
 DRY_RUN: Final = switch("dryRun", "Only count the items.")
 
 
@@ -94,6 +95,7 @@ class PageJson(msgspec.Struct, frozen=True, rename="pascal"):
     counted: int | None = None
     has_newer_success: bool | None = None
     held_up: Sequence[HeldUpJson] | None = None
+    version: str | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("RefusedItem")

@@ -13,6 +13,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.bodies import problems_of_unexpected_body
+from slimjobs.http.routes.common.conditions import IF_SEEN
 from slimjobs.http.routes.common.job_patterns import JOBS, narrowed
 from slimjobs.http.routes.declaration import READ, WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.missing.forms import (
@@ -20,6 +21,7 @@ from slimjobs.http.routes.missing.forms import (
     DRY_RUN,
     ITEM,
     LIMIT,
+    WITH_VERSION,
     ItemJson,
     PageJson,
     RetryJson,
@@ -49,7 +51,7 @@ group: Final = RouteGroup("runs", external_error="Only internal callers may see 
     json_spec(200, "A page of the items that the caller may see.", PageJson([_ITEM], None, 1, 0, 0, 0, 0, False)),
     right=Right.READ,
     refusals=(*READ, errors.UnknownQueue, errors.UnknownSchedule, 503),
-    parameters=(*RUN_FILTERS, JOBS, ITEM, LIMIT, AFTER, STALE),
+    parameters=(*RUN_FILTERS, JOBS, ITEM, LIMIT, AFTER, WITH_VERSION, STALE),
     description="The items are sorted by job. A job's failed runs come first, then each schedule's times, all oldest "
     f"first. {_FILTERS}",
     shared=True,
@@ -66,8 +68,16 @@ async def list_missing(api: ApiContext, context: RequestContext, arguments: Rout
     "Run a job's missing work again",
     json_spec(200, "One part is done. Go on until `Next` is null.", RetryJson(1, [examples.ID])),
     right=Right.OPERATE,
-    refusals=(*WRITE, errors.UnknownQueue, errors.UnknownSchedule, errors.NotPossible, errors.QueueFull, 503),
-    parameters=(*RUN_FILTERS, ITEM, INCLUDE_UNKNOWN, DRY_RUN, AFTER),
+    refusals=(
+        *WRITE,
+        errors.UnknownQueue,
+        errors.UnknownSchedule,
+        errors.NotPossible,
+        errors.QueueFull,
+        errors.Changed,
+        503,
+    ),
+    parameters=(*RUN_FILTERS, ITEM, INCLUDE_UNKNOWN, DRY_RUN, AFTER, IF_SEEN),
     description="It needs `job`. A failed run is retried. A scheduled time gets a make-up if it has no such run, or if "
     "its schedule's input has changed. A dropped follow-up is started. Work that is done, under way or outdated "
     "is left alone, so the request is safe to repeat. Without `item`, it stops at half of each queue limit. A paused "

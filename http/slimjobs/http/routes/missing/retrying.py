@@ -34,6 +34,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.common.conditions import IF_SEEN, check_count
 from slimjobs.http.routes.missing.forms import DRY_RUN, RefusedJson, RetryJson
 from slimjobs.http.routes.missing.selection import ListReader, cursor_text, selection_of
 from slimjobs.http.routes.parameters import RouteArguments, bad_request
@@ -74,6 +75,10 @@ async def retry_part(api: ApiContext, context: RequestContext, arguments: RouteA
     reader = await ListReader.open(api, context, selection, stale=False)
     part, is_selected = await reader.part()
     selected = [item for item, is_match in zip(part.items, is_selected, strict=True) if is_match]
+    seen = arguments[IF_SEEN]
+    if seen is not None:  # an item that has failed again is newer too, so a repeated request starts no second run
+        selected = [item for item in selected if item.at <= seen.at]
+        check_count(seen, len(selected))
     image_required = api.settings.orchestrator not in (None, OrchestratorKind.PROCESS)
     obstacles = await reader.state(
         partial(find_obstacles, viewer=context.rights, items=selected, image_required=image_required)

@@ -16,7 +16,7 @@ from slimjobs.core.configuration.readers import (
     read_instant,
 )
 from slimjobs.core.decide.commands import Dismissed, DismissJob, QueueRestricted, RestrictQueue
-from slimjobs.core.decide.errors import NotPossible, UnknownQueue
+from slimjobs.core.decide.errors import Changed, FieldError, NotPossible, UnknownQueue
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events import queues
@@ -32,9 +32,11 @@ from slimjobs.http.rendering import (
 )
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.bodies import BadBody, Body, problems_of_unexpected_body
+from slimjobs.http.routes.common.conditions import IF_SEEN, IF_VERSION, condition_of
 from slimjobs.http.routes.declaration import WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.examples import AT
 from slimjobs.http.routes.parameters import JOB, Parameter, RouteArguments
+lazy from slimjobs.http.routes.missing.dismissing import dismiss_list
 
 WITHOUT_CONTROLS: Final = "^[^\\u0000-\\u001f\\u007f-\\u009f]*$"
 
@@ -93,7 +95,9 @@ class QueueJson(msgspec.Struct, frozen=True, rename="pascal"):
     limit: QueueLimitJson | None
 
 
-REFUSALS: Final = (*WRITE, UnknownQueue, NotPossible)
+REFUSALS: Final = (*WRITE, UnknownQueue, NotPossible, Changed)
+_EXAMPLE_VERSION: Final = "9f86d081884c7d65"
+EXAMPLE_PAUSE: Final = QueuePauseJson(AT, -1, "maintenance", _EXAMPLE_VERSION)
 UNRESTRICTED: Final = QueueJson("fibonacci", None, None)
 
 group: Final = RouteGroup(
@@ -105,15 +109,15 @@ group: Final = RouteGroup(
     "POST /queues/{name}/pause",
     "pauseQueue",
     "Start no more runs of a job",
-    json_spec(200, "The queue is paused.", QueueJson("fibonacci", QueuePauseJson(AT, -1, "maintenance"), None)),
+    json_spec(200, "The queue is paused.", QueueJson("fibonacci", EXAMPLE_PAUSE, None)),
     refusals=REFUSALS,
-    parameters=(JOB,),
+    parameters=(JOB, IF_VERSION),
     body=PAUSE_BODY,
     description="Triggers are still accepted, and active runs go on. Pausing again replaces `Until` and `Reason`.",
 )
 async def pause_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     body = PAUSE_BODY.read(arguments.request.body)
-    return await _restrict(api, context, queues.QueuePaused(arguments[JOB], body[UNTIL], body[REASON] or ""))
+    return await _restrict(api, context, arguments, queues.QueuePaused(arguments[JOB], body[UNTIL], body[REASON] or ""))
 
 
 @group.add(
@@ -122,28 +126,30 @@ async def pause_queue(api: ApiContext, context: RequestContext, arguments: Route
     "End the pause of a queue",
     json_spec(200, "The queue is not paused. Its limit, if any, stays.", UNRESTRICTED),
     refusals=REFUSALS,
-    parameters=(JOB,),
+    parameters=(JOB, IF_VERSION),
 )
 async def resume_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if problems := problems_of_unexpected_body(arguments.request.body):
         raise BadBody(problems)
-    return await _restrict(api, context, queues.QueueResumed(arguments[JOB]))
+    return await _restrict(api, context, arguments, queues.QueueResumed(arguments[JOB]))
 
 
 @group.add(
     "PUT /queues/{name}/limit",
     "limitQueue",
     "Run fewer runs of a job at once",
-    json_spec(200, "The limit is in force.", QueueJson("fibonacci", None, QueueLimitJson(AT, -1, "", 1))),
+    json_spec(
+        200, "The limit is in force.", QueueJson("fibonacci", None, QueueLimitJson(AT, -1, "", _EXAMPLE_VERSION, 1))
+    ),
     refusals=REFUSALS,
-    parameters=(JOB,),
+    parameters=(JOB, IF_VERSION),
     body=LIMIT_BODY,
     description="Active runs above the limit go on; no run starts until fewer hold a slot.",
 )
 async def limit_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     body = LIMIT_BODY.read(arguments.request.body)
     change = queues.QueueLimitChanged(arguments[JOB], body[LIMIT], body[UNTIL], body[REASON] or "")
-    return await _restrict(api, context, change)
+    return await _restrict(api, context, arguments, change)
 
 
 @group.add(
@@ -152,10 +158,10 @@ async def limit_queue(api: ApiContext, context: RequestContext, arguments: Route
     "Remove the limit of a queue",
     json_spec(200, "The queue has no limit. Its pause, if any, stays.", UNRESTRICTED),
     refusals=REFUSALS,
-    parameters=(JOB,),
+    parameters=(JOB, IF_VERSION),
 )
 async def remove_limit(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return await _restrict(api, context, queues.QueueLimitChanged(arguments[JOB]))
+    return await _restrict(api, context, arguments, queues.QueueLimitChanged(arguments[JOB]))
 
 
 @schema_name("Dismissal")
@@ -163,11 +169,16 @@ class DismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
     """`Intended` has the day-old notices of the job that alerts no longer send.
 
     `DroppedTimes` counts the times that were still to be made up. Their queued runs are cancelled.
+
+    With `ifVersion`, `Count` items were given up, and a list has `Left` others. After `HasMore`, repeat the request.
     """
 
     name: str
     intended: list[AttentionJson]
     dropped_times: int | msgspec.UnsetType = msgspec.UNSET
+    count: int | msgspec.UnsetType = msgspec.UNSET
+    left: int | msgspec.UnsetType = msgspec.UNSET
+    has_more: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 def _prefers_body(header: str) -> bool:
@@ -196,29 +207,38 @@ dismissal_group: Final = RouteGroup(
     "dismissJob",
     "Dismiss a job's failures, owed times and day-old notices",
     ResponseSpec(204, "The failures and owed times no longer need attention."),
-    json_spec(200, "The same, with `Prefer: return=representation`.", DismissalJson("fibonacci", [])),
-    refusals=REFUSALS,
-    parameters=(JOB, PREFERS_BODY),
+    json_spec(200, "The same, with `Prefer: return=representation` or `ifVersion`.", DismissalJson("fibonacci", [])),
+    refusals=(*REFUSALS, 503),
+    parameters=(JOB, PREFERS_BODY, IF_SEEN),
     body=DISMISSAL_BODY,
     description="No running run is stopped. A run that hangs, and `JobOverdue`, stay in `GET /attention`. "
     "So do the notices, but alerts no longer send them.",
 )
 async def dismiss_job(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     body = DISMISSAL_BODY.read(arguments.request.body)
+    job = arguments[JOB]
+    seen = arguments[IF_SEEN]
+    only_notices = bool(body[NOTICES])
+    if only_notices and seen is not None:
+        raise BadBody((FieldError("/Notices", "must not be set with 'ifVersion', which is about missing work"),))
     rights = context.rights.as_fields()
-    command = DismissJob(arguments[JOB], note=body[REASON] or "", only_notices=bool(body[NOTICES]), **rights)
-    reply = await api.command(command, context)
-    if isinstance(reply.value, Dismissed):
-        if arguments[PREFERS_BODY]:
-            intended = [attention_json(each) for each in reply.value.intended]
-            dropped = reply.value.dropped_times or msgspec.UNSET
-            return json_response(200, DismissalJson(arguments[JOB], intended, dropped), reply.index)
+    command = DismissJob(job, note=body[REASON] or "", only_notices=only_notices, condition=seen, **rights)
+    reply, left, has_more = await dismiss_list(api, context, command)
+    if not isinstance(reply.value, Dismissed):
+        return api.failure(reply, context, "The job's faults may or may not have been dismissed. Look at /attention.")
+    if seen is None and not arguments[PREFERS_BODY]:
         return HttpResponse(204, b"", index=reply.index)
-    return api.failure(reply, context, "The job's faults may or may not have been dismissed. Look at /attention.")
+    intended = [attention_json(each) for each in reply.value.intended]
+    result = DismissalJson(job, intended, reply.value.dropped_times or msgspec.UNSET)
+    if seen is not None:
+        result = msgspec.structs.replace(result, count=reply.value.count, left=left, has_more=has_more)
+    return json_response(200, result, reply.index)
 
 
-async def _restrict(api: ApiContext, context: RequestContext, change: queues.RestrictionEvent) -> HttpResponse:
-    reply = await api.command(RestrictQueue(change), context)
+async def _restrict(
+    api: ApiContext, context: RequestContext, arguments: RouteArguments, change: queues.RestrictionEvent
+) -> HttpResponse:
+    reply = await api.command(RestrictQueue(change, condition=condition_of(context, arguments)), context)
     if isinstance(result := reply.value, QueueRestricted):
         queue = QueueJson(
             change.job, pause_json(result.pause, context.rights), limit_json(result.limit, context.rights)

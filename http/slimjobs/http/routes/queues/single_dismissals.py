@@ -8,25 +8,26 @@ import msgspec
 
 from slimjobs.core.configuration.readers import Field, matching_string
 from slimjobs.core.decide import errors
-from slimjobs.core.decide.commands import Dismissed, DismissRun, DismissSchedule
+from slimjobs.core.decide.commands import Dismissed, DismissRun, DismissSchedule, Seen
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.aliases import parse_schedule
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import parse_run_id
-from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
+from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.bodies import BadBody, Body
+from slimjobs.http.routes.common.conditions import IF_SEEN
 from slimjobs.http.routes.declaration import WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import JOB, RUN, RouteArguments
 from slimjobs.http.routes.queues.queues import DISMISSAL_BODY, NOTICES, REASON
 from slimjobs.http.routes.runs.history import invalid_id, no_such_run
 from slimjobs.http.routes.schedules.references import SCHEDULE, invalid_reference, schedule_refusal
 from slimjobs.http.routes.triggers.trigger_bodies import NAME
-from slimjobs.projections.history.rows import NO_RUN
 from slimjobs.projections.history.views import HistoryStatus
+lazy from slimjobs.http.routes.missing.dismissing import ListDismissal, dismiss_by_id, dismiss_list, send_dismissal
 
 _UNKNOWN: Final = "It may or may not have been dismissed. Look at /changes."
 _COMMON: Final = "Other failures stay. Queued retries and make-ups of the dismissed work are cancelled."
@@ -34,11 +35,14 @@ _COMMON: Final = "Other failures stay. Queued retries and make-ups of the dismis
 
 @schema_name("SingleDismissal")
 class SingleDismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The job, and the id of its schedule, run or item. `DroppedTimes` is as for the dismissal of a job."""
+    """The job, and the id of its schedule, run or item. The other keys are as for the dismissal of a job."""
 
     name: str
     id: str
     dropped_times: int
+    count: int | msgspec.UnsetType = msgspec.UNSET
+    left: int | msgspec.UnsetType = msgspec.UNSET
+    has_more: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 _DISMISSED: Final = json_spec(200, "It no longer needs attention.", SingleDismissalJson("fibonacci", examples.ID, 0))
@@ -70,8 +74,8 @@ group: Final = RouteGroup(
     "dismissSchedule",
     "Dismiss the failures and owed times of one schedule",
     _DISMISSED,
-    refusals=(*WRITE, errors.UnknownSchedule, errors.NotPossible, 503),
-    parameters=(JOB, SCHEDULE),
+    refusals=(*WRITE, errors.UnknownSchedule, errors.NotPossible, errors.Changed, 503),
+    parameters=(JOB, SCHEDULE, IF_SEEN),
     body=DISMISSAL_BODY,
     description=_COMMON,
 )
@@ -81,10 +85,11 @@ async def dismiss_schedule(api: ApiContext, context: RequestContext, arguments: 
     if schedule is None:
         return await invalid_reference(api, context, job, arguments[SCHEDULE])
     note = _read_note(arguments)
-    reply = await _send(api, context, DismissSchedule(job, schedule, note=note, **context.rights.as_fields()))
-    if isinstance(reply.value, errors.UnknownSchedule):
-        return schedule_refusal(api, context, reply, arguments[SCHEDULE])
-    return _response(api, context, reply, job, schedule_id_text(schedule))
+    command = DismissSchedule(job, schedule, note=note, condition=arguments[IF_SEEN], **context.rights.as_fields())
+    outcome = await dismiss_list(api, context, command)
+    if isinstance(outcome.reply.value, errors.UnknownSchedule):
+        return schedule_refusal(api, context, outcome.reply, arguments[SCHEDULE])
+    return _response(api, context, arguments[IF_SEEN], outcome, job, schedule_id_text(schedule))
 
 
 @group.add(
@@ -92,8 +97,8 @@ async def dismiss_schedule(api: ApiContext, context: RequestContext, arguments: 
     "dismissRun",
     "Dismiss one failure and its scheduled time",
     _DISMISSED,
-    refusals=(*WRITE, errors.UnknownRun, errors.WrongState, errors.NotPossible, 503),
-    parameters=(RUN,),
+    refusals=(*WRITE, errors.UnknownRun, errors.WrongState, errors.NotPossible, errors.Changed, 503),
+    parameters=(RUN, IF_SEEN),
     body=DISMISSAL_BODY,
     description=f"It covers the failures so far of the run's tries, retries and make-ups. {_COMMON}",
 )
@@ -109,8 +114,9 @@ async def dismiss_run(api: ApiContext, context: RequestContext, arguments: Route
     if row.status not in (HistoryStatus.FAILED, HistoryStatus.DELETED):
         refusal = errors.WrongState(run, row.status, row.reason, "only a run that has failed can be dismissed")
         return api.refusal(Reply(Index(found.index), refusal), context)
-    reply = await _send(api, context, DismissRun(row.job, run, note=note, **context.rights.as_fields()))
-    return _response(api, context, reply, row.job, arguments[RUN])
+    command = DismissRun(row.job, run, note=note, condition=arguments[IF_SEEN], **context.rights.as_fields())
+    reply = await send_dismissal(api, context, command)
+    return _response(api, context, arguments[IF_SEEN], ListDismissal(reply), row.job, arguments[RUN])
 
 
 @group.add(
@@ -118,7 +124,8 @@ async def dismiss_run(api: ApiContext, context: RequestContext, arguments: Route
     "dismissItem",
     "Give up one item of a job's missing work",
     _DISMISSED,
-    refusals=(*WRITE, errors.UnknownRun, errors.UnknownSchedule, errors.NotPossible, 503),
+    refusals=(*WRITE, errors.UnknownRun, errors.UnknownSchedule, errors.NotPossible, errors.Changed, 503),
+    parameters=(IF_SEEN,),
     body=ITEM_BODY,
     description=_COMMON,
 )
@@ -126,19 +133,8 @@ async def dismiss_item(api: ApiContext, context: RequestContext, arguments: Rout
     body = ITEM_BODY.read(arguments.request.body)
     job = body[ITEM_JOB] or ""
     item = body[ITEM] or ""
-    text, _, instant = item.partition("-")
-    run = parse_run_id(text) or NO_RUN  # the id of a schedule has the same form
-    note = body[REASON] or ""
-    rights = context.rights.as_fields()
-    of_schedule = DismissSchedule(job, ScheduleId(run), note=note, instant=int(instant) if instant else None, **rights)
-    reply = await _send(api, context, of_schedule)
-    if isinstance(reply.value, errors.UnknownSchedule) and not instant:
-        row = (await api.read_history(context, lambda history: history.row(run))).value
-        if row is not None and row.status is HistoryStatus.FAILED and job in (row.job, row.queue):
-            reply = await _send(api, context, DismissRun(row.job, run, note=note, **rights))
-        else:
-            reply = await _send(api, context, DismissRun(job, run, note=note, only_if_listed=True, **rights))
-    return _response(api, context, reply, job, item)
+    reply = await dismiss_by_id(api, context, job, item, body[REASON] or "", arguments[IF_SEEN])
+    return _response(api, context, arguments[IF_SEEN], ListDismissal(reply), job, item)
 
 
 def _read_note(arguments: RouteArguments) -> str:
@@ -148,12 +144,13 @@ def _read_note(arguments: RouteArguments) -> str:
     return body[REASON] or ""
 
 
-async def _send(api: ApiContext, context: RequestContext, command: DismissRun | DismissSchedule) -> Reply:
-    completed = await api.read_history(context, lambda history: history.complete_dismissal(command))
-    return await api.command(completed, context)
-
-
-def _response(api: ApiContext, context: RequestContext, reply: Reply, job: str, dismissed: str) -> HttpResponse:
-    if isinstance(reply.value, Dismissed):
-        return json_response(200, SingleDismissalJson(job, dismissed, reply.value.dropped_times), reply.index)
-    return api.failure(reply, context, _UNKNOWN)
+def _response(
+    api: ApiContext, context: RequestContext, seen: Seen | None, outcome: ListDismissal, job: str, dismissed: str
+) -> HttpResponse:
+    reply = outcome.reply
+    if not isinstance(reply.value, Dismissed):
+        return api.failure(reply, context, _UNKNOWN)
+    result = SingleDismissalJson(job, dismissed, reply.value.dropped_times)
+    if seen is not None:
+        result = msgspec.structs.replace(result, count=reply.value.count, left=outcome.left, has_more=outcome.has_more)
+    return json_response(200, result, reply.index)

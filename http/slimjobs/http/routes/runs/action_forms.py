@@ -8,9 +8,11 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.decide import errors
-from slimjobs.http.context import BadRequest
+from slimjobs.core.decide.runs.retries import ENDED
+from slimjobs.http.context import ApiContext, BadRequest
 from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import problems_of_unexpected_body
+from slimjobs.http.routes.common.conditions import IF_SEEN, log_time
 from slimjobs.http.routes.common.idempotency import key_problems
 from slimjobs.http.routes.parameters import RouteArguments, bad_request, switch
 from slimjobs.http.routes.runs.history import (
@@ -34,6 +36,8 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
     The later counts are parts of it, and absent if they are 0. The rest of it has a retry,
     a make-up or a replacement. `SkippedDone`, `SkippedUnderWay`: another run has done the work, or is doing it.
     `SkippedUnknown`: it may have run. `SkippedDuplicate`: another retry does its work, or starts it as a follow-up.
+
+    A dry run has the `Version` for `ifVersion`.
     """
 
     count: int
@@ -45,6 +49,7 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
     skipped_dismissed: int | msgspec.UnsetType = msgspec.UNSET
     skipped_unknown: int | msgspec.UnsetType = msgspec.UNSET
     skipped_duplicate: int | msgspec.UnsetType = msgspec.UNSET
+    version: str | msgspec.UnsetType = msgspec.UNSET
 
 
 def check_request(arguments: RouteArguments, key: bytes | None = None) -> None:
@@ -68,3 +73,25 @@ def narrowed(where: views.RunFilter, allowed: Collection[views.HistoryStatus]) -
     """The filter, restricted to the `allowed` statuses; None if it matches none of them."""
     statuses = tuple(status for status in where.statuses or allowed if status in allowed)
     return msgspec.structs.replace(where, statuses=statuses) if statuses else None
+
+
+async def selection_time(api: ApiContext, arguments: RouteArguments) -> int | None:
+    """The time at which a run must have matched: that of the condition, or in a dry run the present one."""
+    seen = arguments[IF_SEEN]
+    if seen is not None:
+        return seen.at
+    return await log_time(api) if arguments[DRY_RUN] else None
+
+
+def matching_since(where: views.RunFilter, at: int | None) -> views.RunFilter:
+    """The filter without the runs that have come to match it after this time: by their trigger, start or end."""
+    if at is None:
+        return where
+    needs_end = bool(where.reason) or (bool(where.statuses) and set(where.statuses) <= set(ENDED))
+    needs_slot = where.started or (bool(where.statuses) and views.HistoryStatus.QUEUED not in where.statuses)
+    return msgspec.structs.replace(
+        where,
+        to_ms=at + 1 if where.to_ms is None else min(where.to_ms, at + 1),
+        admitted_by=at if needs_slot else None,
+        ended_by=at if needs_end else None,
+    )

@@ -20,6 +20,7 @@ from slimjobs.core.decide.commands import (
     IdempotencyKey,
     Listing,
     RunsAccepted,
+    Seen,
 )
 from slimjobs.core.decide.runs.retries import (
     ENDED,
@@ -34,6 +35,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot
 from slimjobs.http.problems import refusal_response
 from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.common.conditions import IF_SEEN, check_count, version_text
 from slimjobs.http.routes.common.idempotency import idempotency_key, replayed
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, ResponseSpec, RouteGroup
 from slimjobs.http.routes.parameters import KEY, RouteArguments, switch
@@ -46,6 +48,7 @@ from slimjobs.http.routes.runs.action_forms import (
     check_request,
     narrowed,
     required_filter,
+    selection_time,
 )
 from slimjobs.http.routes.runs.history import (
     CALLER,
@@ -123,8 +126,8 @@ def _counts(retried: int, skipped: tuple[int, ...]) -> CountJson:
         {JSON_TYPE: (CountJson, CountJson(3, 2, 0))},
         ("Idempotent-Replayed", *START_HEADERS),
     ),
-    refusals=(*ENQUEUE, 503),
-    parameters=(*RUN_FILTERS, INCLUDE_RETRIED, INCLUDE_UNKNOWN, DRY_RUN, KEY),
+    refusals=(*ENQUEUE, errors.Changed, 503),
+    parameters=(*RUN_FILTERS, INCLUDE_RETRIED, INCLUDE_UNKNOWN, DRY_RUN, IF_SEEN, KEY),
     description=f"{FILTERED} {MIXED_GROUPS} It takes only failures, unless `status`, `day` or `id` is given. "
     "It leaves out those that `POST /runs/{id}/retry` would refuse, and starts one run for several failures of the "
     "same work. It leaves out a follow-up that the retry of its parent will start. "
@@ -157,10 +160,14 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
         if not acquired:
             busy = errors.Unavailable("other large batches are ahead of it", kind=errors.UnavailableKind.BUSY)
             return refusal_response(busy, context.path)
-        select = partial(_select, api, context, requested, skips, intent)
+        at = await selection_time(api, arguments)
+        bounded = requested if at is None else msgspec.structs.replace(requested, ended_by=at)
+        select = partial(_select, api, context, bounded, skips, intent, arguments[IF_SEEN])
         if arguments[DRY_RUN]:
             selection = await select()
-            return json_response(200, selection.counts, selection.found.index, start_headers(selection.found.start))
+            version = version_text(Seen(at or 0, selection.counts.count))
+            counts = msgspec.structs.replace(selection.counts, version=version)
+            return json_response(200, counts, selection.found.index, start_headers(selection.found.start))
         reply, counts, start = await _select_and_retry(api, context, select, skips, intent, key)
         for _ in range(MAX_SELECTIONS - 1):
             if errors.is_selection_outdated(reply.value):
@@ -231,7 +238,12 @@ async def _select_and_retry(
 
 
 async def _select(
-    api: ApiContext, context: RequestContext, requested: views.RunFilter, skips: views.RetrySkips, intent: RetryIntent
+    api: ApiContext,
+    context: RequestContext,
+    requested: views.RunFilter,
+    skips: views.RetrySkips,
+    intent: RetryIntent,
+    seen: Seen | None,
 ) -> _Selection:
     """The ended runs to retry, if there is memory for them all. Raises `HistoryError`."""
     matches = await _read_matches(api, context, requested, skips)
@@ -262,6 +274,7 @@ async def _select(
             raise too_many_bytes("overrides and paths of the matching runs", max_bytes)
     sources.reverse()
     await _leave_out_repeated(api, context, selection, skips)
+    check_count(seen, len(sources))
     return selection
 
 

@@ -25,6 +25,7 @@ from slimjobs.http.rendering import ScheduleJson, schedule_json
 from slimjobs.http.responses import JSON, HttpResponse, json_body
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.bodies import BadBody
+from slimjobs.http.routes.common.conditions import IF_VERSION, condition_of, with_version
 from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems
 from slimjobs.http.routes.common.query_warnings import misplaced_input, query_warnings
@@ -41,7 +42,7 @@ from slimjobs.http.routes.schedules.schedule_body import (
     ParsedSchedule,
     read_schedule,
 )
-from slimjobs.projections.views import EditEffect, ScheduleList
+from slimjobs.projections.views import EditEffect, ScheduleList, ScheduleRow
 lazy from slimjobs.http.routes.schedules.edit_warnings import edit_warnings
 
 _LINKS: Final = ("showSchedule", "listFires", "pauseSchedule", "resumeSchedule", "runSchedule", "removeSchedule")
@@ -115,8 +116,15 @@ def _double_warnings(
     "Add or replace the schedule with an alias, or replace one by its id",
     json_spec(200, "The schedule was replaced, or was like this already.", examples.SCHEDULE),
     ResponseSpec(201, "The schedule was added.", {JSON_TYPE: (ScheduleJson, examples.SCHEDULE)}, ("Location",), _LINKS),
-    refusals=(*WRITE, errors.UnknownSchedule, errors.DeclaredElsewhere, errors.QueueFull, errors.NotPossible),
-    parameters=(JOB, SCHEDULE),
+    refusals=(
+        *WRITE,
+        errors.UnknownSchedule,
+        errors.DeclaredElsewhere,
+        errors.QueueFull,
+        errors.NotPossible,
+        errors.Changed,
+    ),
+    parameters=(JOB, SCHEDULE, IF_VERSION),
     body=REPLACEMENT_BODY,
     external_error="Only internal callers may set a schedule.",
     description="A replaced schedule keeps its id and its past times, and the caller becomes its owner. A body with "
@@ -140,6 +148,7 @@ async def set_schedule(api: ApiContext, context: RequestContext, arguments: Rout
         alias=text if is_alias(text) else "",
         paused=parsed.paused,
         was_read=parsed.has_id,
+        condition=condition_of(context, arguments),
         problems=problems,
         administrator=_administrator(context),
         **context.rights.as_fields(),
@@ -154,7 +163,7 @@ async def set_schedule(api: ApiContext, context: RequestContext, arguments: Rout
     warnings = (*_plan_warnings(api, context, job, parsed.plan), *_edit_warnings(job, text, reply.value))
     if reply.value.is_new or parsed.original != schedule:  # an edit that would lose a key is refused
         warnings += await lost_key_warnings(api, context, job, parsed, schedule)
-    body = json_body(replace(schedule_json(row, context.rights, api.service.wall_ms), warnings=warnings or None))
+    body = json_body(_rendered(api, context, row, warnings))
     if reply.value.is_new:
         return HttpResponse(201, body, JSON, ((b"location", f"/job-schedules/{job}/{row.id}".encode()),), reply.index)
     return HttpResponse(200, body, JSON, index=reply.index)
@@ -165,8 +174,15 @@ async def set_schedule(api: ApiContext, context: RequestContext, arguments: Rout
     "editSchedule",
     "Change some keys of a schedule, and keep the others",
     json_spec(200, "The schedule was changed, or was like this already.", examples.SCHEDULE),
-    refusals=(*WRITE, errors.UnknownSchedule, errors.DeclaredElsewhere, errors.QueueFull, errors.NotPossible),
-    parameters=(JOB, SCHEDULE),
+    refusals=(
+        *WRITE,
+        errors.UnknownSchedule,
+        errors.DeclaredElsewhere,
+        errors.QueueFull,
+        errors.NotPossible,
+        errors.Changed,
+    ),
+    parameters=(JOB, SCHEDULE, IF_VERSION),
     body=BodySpec(dict.fromkeys((JSON_TYPE, "application/merge-patch+json"), (PATCH_BODY, PATCH_BODY.example))),
     external_error="Only internal callers may edit a schedule.",
     description="The body is a JSON merge patch (RFC 7396). A change of only `Schedule`, `TimeZone`, `NotBefore`, "
@@ -184,6 +200,7 @@ async def edit_schedule(api: ApiContext, context: RequestContext, arguments: Rou
         job,
         patch,
         paused=paused,
+        condition=condition_of(context, arguments),
         administrator=_administrator(context),
         reads_as=context.rights.grant if context.caller.commands_as_admin else None,
         **context.rights.as_fields(),
@@ -198,8 +215,13 @@ async def edit_schedule(api: ApiContext, context: RequestContext, arguments: Rou
     grant = context.rights.grant
     if grant is None or grant.owner == row.added_by:  # warnings about another caller's input may quote hidden values
         warnings += _input_warnings(api, context, job, row.plan)
-    body = replace(schedule_json(row, context.rights, api.service.wall_ms), warnings=warnings or None)
+    body = _rendered(api, context, row, warnings)
     return HttpResponse(200, json_body(body), JSON, index=reply.index)
+
+
+def _rendered(api: ApiContext, context: RequestContext, row: ScheduleRow, warnings: tuple[str, ...]) -> ScheduleJson:
+    rendered = replace(schedule_json(row, context.rights, api.service.wall_ms), warnings=warnings or None)
+    return with_version(api, rendered, row, context.rights)
 
 
 async def _refuse_hidden_values(

@@ -45,7 +45,7 @@ _LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_K
 """In an item of a list that is posted back, the keys that only the service sets are ignored."""
 
 _ALWAYS_IGNORED: Final = (
-    "(?i)(LastOutcome|PassedOver|Ended|OwedSince|EditObstacle|CatchUpOf|UnlistedTimes|UnknownUntil|CannotRun)$"
+    "(?i)(LastOutcome|PassedOver|Ended|OwedSince|EditObstacle|CatchUpOf|UnlistedTimes|UnknownUntil|CannotRun|Version)$"
 )
 """An older program may remove `_READ_ONLY_KEYS` before it posts a schedule back. It does not know of these keys."""
 

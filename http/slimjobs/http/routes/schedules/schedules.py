@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.decide import commands
-from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, UnknownSchedule
+from slimjobs.core.decide.errors import Changed, DeclaredElsewhere, Invalid, NotPossible, UnknownSchedule
 from slimjobs.core.decide.validation import validate_plan
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules, ShowBackup
 from slimjobs.eventlog.events.aliases import parse_schedule
@@ -23,6 +23,7 @@ from slimjobs.http.rendering import ScheduleJson, schedule_json
 from slimjobs.http.responses import HttpResponse, StreamingResponse, json_response, schema_name
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.bodies import problems_of_unexpected_body
+from slimjobs.http.routes.common.conditions import IF_VERSION, condition_of, with_version
 from slimjobs.http.routes.common.creation import created, not_created
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems
 from slimjobs.http.routes.common.parameter_filter import PARAM
@@ -179,7 +180,8 @@ async def show(api: ApiContext, context: RequestContext, arguments: RouteArgumen
     if not isinstance(reply.value, ScheduleList):
         return schedule_refusal(api, context, reply, text)
     [row] = reply.value.rows
-    return json_response(200, schedule_json(row, context.rights, api.service.wall_ms), reply.index)
+    rendered = schedule_json(row, context.rights, api.service.wall_ms)
+    return json_response(200, with_version(api, rendered, row, context.rights), reply.index)
 
 
 @group.add(
@@ -214,15 +216,17 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
     "removeSchedule",
     "Remove a schedule",
     ResponseSpec(204, "The schedule was removed."),
-    refusals=(*WRITE, UnknownSchedule, DeclaredElsewhere),
-    parameters=(JOB, SCHEDULE),
+    refusals=(*WRITE, UnknownSchedule, DeclaredElsewhere, NotPossible, Changed),
+    parameters=(JOB, SCHEDULE, IF_VERSION),
     description=_WHO_MAY,
 )
 async def remove(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     if (schedule := parse_schedule(job, text)) is None:
         return await invalid_reference(api, context, job, text)
-    reply = await api.command(commands.RemoveSchedule(job, schedule, **context.rights.as_fields()), context)
+    condition = condition_of(context, arguments)
+    command = commands.RemoveSchedule(job, schedule, condition=condition, **context.rights.as_fields())
+    reply = await api.command(command, context)
     if not isinstance(reply.value, commands.ScheduleUpdated):
         return schedule_refusal(api, context, reply, text)
     return HttpResponse(204, b"", index=reply.index)
@@ -233,8 +237,8 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
     "pauseSchedule",
     "Pause a schedule",
     json_spec(200, "The schedule is paused and skips its runs.", PausedJson(examples.ID, True)),
-    refusals=(*WRITE, UnknownSchedule),
-    parameters=(JOB, SCHEDULE),
+    refusals=(*WRITE, UnknownSchedule, NotPossible, Changed),
+    parameters=(JOB, SCHEDULE, IF_VERSION),
     description=_WHO_MAY,
 )
 async def pause(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
@@ -246,8 +250,8 @@ async def pause(api: ApiContext, context: RequestContext, arguments: RouteArgume
     "resumeSchedule",
     "Resume a paused schedule",
     json_spec(200, "The schedule is no longer paused.", PausedJson(examples.ID, False)),
-    refusals=(*WRITE, UnknownSchedule),
-    parameters=(JOB, SCHEDULE),
+    refusals=(*WRITE, UnknownSchedule, NotPossible, Changed),
+    parameters=(JOB, SCHEDULE, IF_VERSION),
     description=_WHO_MAY,
 )
 async def resume(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
@@ -263,7 +267,9 @@ async def _set_paused(
         return await invalid_reference(api, context, job, text)
     if problems:
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
-    reply = await api.command(commands.PauseSchedule(job, schedule, paused, **context.rights.as_fields()), context)
+    condition = condition_of(context, arguments)
+    command = commands.PauseSchedule(job, schedule, paused, condition=condition, **context.rights.as_fields())
+    reply = await api.command(command, context)
     if not isinstance(reply.value, commands.ScheduleUpdated):
         return schedule_refusal(api, context, reply, text)
     return json_response(200, PausedJson(schedule_id_text(schedule), paused), reply.index)

@@ -206,6 +206,9 @@ def of_runs_in_range(
     ended_from, enqueued_before = selected.from_ms, selected.to_ms
     if selected.strict_from and selected.from_ms is not None:
         where.add("(ended_at IS NOT NULL OR enqueued_at >= ?)", selected.from_ms)
+    for column, latest in (("admitted_at", selected.admitted_by), ("ended_at", selected.ended_by)):
+        if latest is not None:
+            where.add(f"coalesce({column} <= ?, 1)", latest)
     if selected.started is not None:
         where.add("(admitted_at IS NOT NULL) = ?", selected.started)
     for sql, at in (("admitted_at <= ?", selected.active_at), ("coalesce(admitted_at > ?, 1)", selected.queued_at)):

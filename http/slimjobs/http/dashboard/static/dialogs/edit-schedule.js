@@ -1,9 +1,9 @@
 // Changes when a schedule is due, and nothing else of it.
 //
 // It sends only the keys that the viewer has changed. So if Ada saves a new end just after Bob has moved the schedule
-// to 05:00, it has both her end and his time.
+// to 05:00, she is shown his time and asked again. The schedule then has both her end and his time.
 
-import { ApiError, getNewJson, send } from "../lib/api.js";
+import { ApiError, getJson, getNewJson, isOutcomeUnknown, send } from "../lib/api.js";
 import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { fullTime } from "../lib/format.js";
@@ -17,7 +17,7 @@ import { changedKeys, timesFields, timesOf } from "./schedule-times.js";
 
 /**
  * @typedef {import("../parts/due-times.js").Schedule & {
- *   Source: string, Alias?: string, PassedOver?: number, Warnings?: string[]
+ *   Source: string, Alias?: string, PassedOver?: number, Warnings?: string[], Version?: string
  * }} Schedule
  */
 
@@ -57,6 +57,23 @@ const explainRefusal = (error) => {
 };
 
 /**
+ * What a form has shown of a schedule.
+ *
+ * @param {Schedule} schedule
+ * @param {(present: Schedule) => boolean} [isOwn] whether an earlier try of the form explains the present schedule
+ * @returns {import("./dialog.js").Shown}
+ */
+export function shownSchedule(schedule, isOwn) {
+  const reread = async () => {
+    /** @type {Schedule} */
+    const present = await getJson(pathOf(schedule));
+    const text = [`It is now: ${inWords(present)}`, withInput(present), present.Paused ? ", paused." : "."];
+    return { version: present.Version, text, isOwn: isOwn?.(present) };
+  };
+  return { version: schedule.Version, reread };
+}
+
+/**
  * The warnings stay until they are dismissed, as does the button for a time that the edit has passed over.
  *
  * @param {Schedule} saved the response of `PATCH`
@@ -78,19 +95,32 @@ function showWarnings({ Warnings: warnings, PassedOver: instant }, makeUp) {
  * @param {(instant: number) => void} makeUp
  */
 function openForm(schedule, makeUp) {
-  /** @param {Record<string, string>} values */
-  const submit = async (values) => {
+  /** @type {Record<string, string | null>[]} The patches whose outcome is unknown. Any of them may be in force. */
+  const unconfirmed = [];
+  /** @param {Schedule} present */
+  const isOwn = (present) =>
+    unconfirmed.some((patch) => !changedKeys(present, timesOf({ ...schedule, ...patch })).length);
+  /** @type {Set<keyof ReturnType<typeof timesOf>>} Also those of earlier tries: their former values may be gone. */
+  const keys = new Set();
+  /**
+   * @param {Record<string, string>} values
+   * @param {import("./dialog.js").Condition} query
+   */
+  const submit = async (values, query) => {
     const times = timesOf(values);
-    const keys = changedKeys(schedule, times);
-    if (!keys.length) return "You have changed nothing.";
-    const body = Object.fromEntries(keys.map((key) => [key, times[key] ?? null]));
+    for (const key of changedKeys(schedule, times)) keys.add(key);
+    if (!keys.size) return "You have changed nothing.";
+    const body = Object.fromEntries([...keys].map((key) => [key, times[key] ?? null]));
     const headers = { "Content-Type": "application/merge-patch+json" };
-    const saved = await send("PATCH", pathOf(schedule), { body, headers }).catch(explainRefusal);
+    const saved = await send("PATCH", pathOf(schedule), { query, body, headers }).catch((error) => {
+      if (isOutcomeUnknown(error)) unconfirmed.push(body);
+      return explainRefusal(error);
+    });
     showWarnings(saved, makeUp);
     return `The schedule is now: ${inWords(saved)}.`;
   };
   openDialog(
-    { title: titleOf(schedule), action: "Save", submit },
+    { title: titleOf(schedule), action: "Save", submit, shown: shownSchedule(schedule, isOwn) },
     withInput(schedule) && h("p", null, "It runs", withInput(schedule), "."),
     timesFields(schedule),
     schedule.Paused && h("p", null, "It is paused, and stays so."),

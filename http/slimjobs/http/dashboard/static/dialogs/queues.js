@@ -2,8 +2,7 @@
 
 import { send } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { perform } from "../parts/toasts.js";
-import { field, input, openDialog } from "./dialog.js";
+import { field, input, openDialog, performOrAsk } from "./dialog.js";
 import { numberOrText, timeField } from "./overrides.js";
 
 const commonFields = () => [
@@ -16,43 +15,54 @@ const bodyOf = ({ Reason, Until }) => ({
   Until: Until ? new Date(Until).getTime() : undefined,
 });
 
-function openPauseOf(path, subject, action) {
-  const submit = async (values) => {
-    await send("POST", `${path}/pause`, { body: bodyOf(values) });
+const shownOf = (restriction) => ({ version: restriction ? restriction.Version : "none" });
+
+function openPauseOf(path, subject, action, pause) {
+  const submit = async (values, query) => {
+    await send("POST", `${path}/pause`, { query, body: bodyOf(values) });
     return `The ${subject} is paused.`;
   };
   openDialog(
-    { title: `Pause the ${subject}`, action, submit },
+    { title: `Pause the ${subject}`, action, submit, shown: shownOf(pause) },
     h("p", null, "No further run starts. Triggers are still accepted, and running jobs go on."),
     commonFields(),
   );
 }
 
-const endPause = (path, subject) =>
-  perform(`resume ${path}`, async () => {
-    await send("POST", `${path}/resume`);
+function endPause(path, subject, pause) {
+  const submit = async (_, query) => {
+    await send("POST", `${path}/resume`, { query });
     return `The ${subject} is resumed.`;
-  });
+  };
+  const options = { title: `Resume the ${subject}?`, action: "Resume", submit, shown: shownOf(pause) };
+  return performOrAsk(`resume ${path}`, options);
+}
 
-export const openPause = ({ Name: name }) => openPauseOf(`queues/${name}`, `queue of ${name}`, "Pause queue");
-export const resume = ({ Name: name }) => endPause(`queues/${name}`, `queue of ${name}`);
-export const openPoolPause = ({ Name: name }) => openPauseOf(`pools/${name}`, `pool ${name}`, "Pause pool");
-export const resumePool = ({ Name: name }) => endPause(`pools/${name}`, `pool ${name}`);
+export const openPause = ({ Name: name, Pause: pause }) =>
+  openPauseOf(`queues/${name}`, `queue of ${name}`, "Pause queue", pause);
+export const resume = ({ Name: name, Pause: pause }) => endPause(`queues/${name}`, `queue of ${name}`, pause);
+export const openPoolPause = ({ Name: name, Pause: pause }) =>
+  openPauseOf(`pools/${name}`, `pool ${name}`, "Pause pool", pause);
+export const resumePool = ({ Name: name, Pause: pause }) => endPause(`pools/${name}`, `pool ${name}`, pause);
 
-export function openLimit({ Name: name, NumberParallelJob: slots }) {
-  const submit = async (values) => {
-    await send("PUT", `queues/${name}/limit`, { body: { ...bodyOf(values), Limit: numberOrText(values.Limit) } });
+export function openLimit({ Name: name, NumberParallelJob: slots, Limit: limit }) {
+  const submit = async (values, query) => {
+    const body = { ...bodyOf(values), Limit: numberOrText(values.Limit) };
+    await send("PUT", `queues/${name}/limit`, { query, body });
     return `The queue of ${name} is limited.`;
   };
   openDialog(
-    { title: `Limit the queue of ${name}`, action: "Limit queue", submit },
+    { title: `Limit the queue of ${name}`, action: "Limit queue", submit, shown: shownOf(limit) },
     field("Slots", input("Limit", { inputmode: "numeric", value: 1 }), `From 1 to ${slots - 1}. Running jobs go on.`),
     commonFields(),
   );
 }
 
-export const removeLimit = ({ Name: name }) =>
-  perform(`unlimit ${name}`, async () => {
-    await send("DELETE", `queues/${name}/limit`);
+export function removeLimit({ Name: name, Limit: limit }) {
+  const submit = async (_, query) => {
+    await send("DELETE", `queues/${name}/limit`, { query });
     return `The queue of ${name} may use all its slots again.`;
-  });
+  };
+  const options = { title: `Remove the limit of ${name}?`, action: "Remove limit", submit, shown: shownOf(limit) };
+  return performOrAsk(`unlimit ${name}`, options);
+}

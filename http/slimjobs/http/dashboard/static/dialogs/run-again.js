@@ -2,8 +2,9 @@
 //
 // The node chooses between a retry, a make-up and a new follow-up, and never repeats what is under way. Each request
 // does a part of the list, so the form goes on until the list ends, the queue is full, or the viewer closes it.
+// Each has the version of the list that the question was about, so work that has failed since is left alone.
 
-import { getNewJson, send } from "../lib/api.js";
+import { getWithVersion, send } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, number } from "../lib/format.js";
 import { rememberUrl } from "../lib/urls.js";
@@ -18,6 +19,8 @@ import { fieldError, openDialog } from "./dialog.js";
  *   Started: number, Unknown: number, Refused: {Detail: string}[], IsQueueFull?: boolean, Next?: string | null
  * }} Result
  */
+
+const NOTHING_NEEDED = "Nothing was triggered: no item needs a run now.";
 
 /**
  * @param {object} query
@@ -35,16 +38,21 @@ async function startAll(query, goesOn) {
   return result;
 }
 
-/** @param {Result} result */
-function report({ Started: started, Unknown: unknown, Refused: refused, IsQueueFull: isQueueFull, Next: next }) {
+/**
+ * @param {Result} result
+ * @param {import("./dialog.js").Shown} shown
+ */
+function report(result, { mayHaveActed }) {
+  const { Started: started, Unknown: unknown, Refused: refused, IsQueueFull: isQueueFull, Next: next } = result;
   const remarks = [
+    mayHaveActed && " What your earlier try has triggered was not repeated.",
     refused.length > 0 && ` ${count(refused.length, "item")} cannot run: ${refused[0].Detail}`,
     unknown > 0 && ` Left out: ${count(unknown, "item")} that may have run already.`,
     isQueueFull && " The queue has no room for the rest. Run it again later.",
     !isQueueFull && next && " The rest was not started, because you have closed the form.",
   ].filter(Boolean);
   if (remarks.length) toast([`Triggered ${count(started, "run")}.`, remarks], "waiting", true);
-  else toast(started ? `Triggered ${count(started, "run")}.` : "Nothing was triggered: no item needs a run now.");
+  else toast(started ? `Triggered ${count(started, "run")}.` : NOTHING_NEEDED);
 }
 
 /** @type {(total: number, why: string) => unknown} */
@@ -54,8 +62,9 @@ const leftOut = (total, why) => total > 0 && h("p", null, `Left out: ${count(tot
  * @param {Selection} selection
  * @param {Counts} counts those of the selection
  * @param {string} subject the selection in words
+ * @param {import("./dialog.js").Shown} shown
  */
-export function askToRunAgain(selection, counts, subject) {
+function ask(selection, counts, subject, shown) {
   const wanted = counts.Total - counts.UnderWay - counts.Counted;
   const progress = h("p", { role: "status" });
   /** @param {number} started */
@@ -63,12 +72,15 @@ export function askToRunAgain(selection, counts, subject) {
     progress.textContent = `Triggered ${number(started)} so far…`;
     return progress.isConnected;
   };
-  /** @param {Record<string, string>} values */
-  const submit = async (values) => {
+  /**
+   * @param {Record<string, string>} values
+   * @param {import("./dialog.js").Condition} condition
+   */
+  const submit = async (values, condition) => {
     const isConfirmed = Boolean(values.IncludeUnknown);
     if (!isConfirmed && counts.Unknown > 0 && counts.Unknown >= wanted)
       throw fieldError("", "Check first whether the work was done. If it was not, tick the box.");
-    report(await startAll({ ...selection, includeUnknown: isConfirmed }, goesOn));
+    report(await startAll({ ...selection, ...condition, includeUnknown: isConfirmed }, goesOn), shown);
   };
   const rollback =
     "A newer run has succeeded, so old input would run after newer. For a deployment, that is a rollback. " +
@@ -77,7 +89,7 @@ export function askToRunAgain(selection, counts, subject) {
   const box = h("input", { type: "checkbox", name: "IncludeUnknown" });
   const isRisky = counts.HasNewerSuccess || counts.Unknown > 0;
   openDialog(
-    { title: `Run ${count(wanted, "item")} again?`, action: "Run again", submit, isDestructive: isRisky },
+    { title: `Run ${count(wanted, "item")} again?`, action: "Run again", submit, isDestructive: isRisky, shown },
     h("p", null, `This runs ${subject}.`),
     counts.HasNewerSuccess && notice("newer", "waiting", rollback),
     leftOut(counts.UnderWay, "under way"),
@@ -89,17 +101,41 @@ export function askToRunAgain(selection, counts, subject) {
 }
 
 /**
+ * @param {Selection} selection
+ * @param {import("../parts/missing-work.js").List} list
+ * @returns {Counts} those of the selection
+ */
+function countsOf({ schedule, item: id }, list) {
+  // A request for one schedule covers it also while it is paused.
+  if (!id) return schedule ? { ...list, Total: list.Total + list.Paused, Paused: 0 } : list;
+  const [item] = list.Items;
+  const risks = { Unknown: Number(item?.MayHaveRun), HasNewerSuccess: list.HasNewerSuccess && !item?.Schedule };
+  return { Total: list.Items.length, UnderWay: Number(item?.State === "UnderWay"), Paused: 0, Counted: 0, ...risks };
+}
+
+/**
  * Reads the counts anew, since the question must be about the present list.
  *
+ * @param {Selection} selection
+ * @param {string} subject the selection in words
+ * @param {unknown} [news]
+ * @returns {Promise<unknown>}
+ */
+export const runAgain = (selection, subject, news) =>
+  perform(`run again ${JSON.stringify(selection)}`, async () => {
+    const isStillHere = rememberUrl();
+    const list = await getWithVersion("missing", { ...selection, limit: 1 });
+    const counts = countsOf(selection, list);
+    if (counts.Total === counts.UnderWay) return NOTHING_NEEDED;
+    /** @param {unknown} later */
+    const reopen = (later) => runAgain(selection, subject, later);
+    if (isStillHere()) ask(selection, counts, subject, { version: list.Version, news, reopen });
+    return null;
+  });
+
+/**
  * @param {string} job
  * @param {string} [schedule]
  */
 export const runAllAgain = (job, schedule) =>
-  perform(`run again ${job} ${schedule}`, async () => {
-    const isStillHere = rememberUrl();
-    const list = await getNewJson("missing", { job, schedule, limit: 1 });
-    // A request for one schedule covers it also while it is paused.
-    const counts = schedule ? { ...list, Total: list.Total + list.Paused, Paused: 0 } : list;
-    const subject = `the missing work of ${schedule ? "this schedule" : job}`;
-    if (isStillHere()) askToRunAgain({ job, schedule }, counts, subject);
-  });
+  runAgain({ job, schedule }, `the missing work of ${schedule ? "this schedule" : job}`);

@@ -191,6 +191,20 @@ function explainOlderNode(error) {
 export const getNewJson = (path, query) => getJson(path, query).catch(explainOlderNode);
 export const getNewPage = (path, query) => getPage(path, query).catch(explainOlderNode);
 
+/** `getNewJson` for a list with its `Version`. An older node gives the list without one. */
+export const getWithVersion = (path, query) =>
+  getJson(path, { ...query, withVersion: true }).catch((error) => {
+    if (lacksParameter(error)) return getNewJson(path, query);
+    return explainOlderNode(error);
+  });
+
+/** Whether a request with `ifVersion` was refused because what it acts on has changed. */
+export const hasChanged = (error) => error.problem.type === "urn:slimjobs:problem:changed";
+
+/** Whether it was refused because a node is too old to check that. */
+export const cannotCheck = (error) =>
+  lacksParameter(error) || (error.status === 409 && error.message.includes("required for conditional requests"));
+
 const write = (method, path, { query, body, headers } = {}) =>
   request(method, path, {
     query,
@@ -220,7 +234,7 @@ const CHECK_FIRST = "An earlier try may have gone through. Check that before you
 /** For each request that is under way or whose outcome is unknown: its key, its tries, and until when it is safe. */
 const openKeys = new Map();
 
-const isOutcomeUnknown = (error) => [0, 500, 504].includes(error.status);
+export const isOutcomeUnknown = (error) => [0, 500, 504].includes(error.status);
 
 /**
  * A POST that creates something. Until it has succeeded, repeating it uses the same key, so it takes effect once.

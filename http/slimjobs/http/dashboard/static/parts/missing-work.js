@@ -1,7 +1,7 @@
 // The card "Missing work" of a job or a schedule: one page of `GET /missing`, with what an operator can do about it.
 
 import { openItemDismissal, openJobDismissal, openScheduleDismissal } from "../dialogs/dismissals.js";
-import { askToRunAgain, runAllAgain } from "../dialogs/run-again.js";
+import { runAgain, runAllAgain } from "../dialogs/run-again.js";
 import { getNewJson } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
 import { count, number, shortTime } from "../lib/format.js";
@@ -88,17 +88,12 @@ const ownerCell = (item) =>
     inputOfItem(item),
   ]);
 
-/**
- * @param {Item} item
- * @param {List} list
- */
-function itemButtons(item, list) {
+/** @param {Item} item */
+function itemButtons(item) {
   const name = nameOf(item);
-  const risks = { Unknown: Number(item.MayHaveRun), HasNewerSuccess: list.HasNewerSuccess && !item.Schedule };
-  const counts = { Total: 1, UnderWay: 0, Paused: 0, Counted: 0, ...risks };
-  const runAgain = () => askToRunAgain({ job: item.Job, item: item.Id }, counts, `only this item: ${name}`);
+  const run = () => runAgain({ job: item.Job, item: item.Id }, `only this item: ${name}`);
   return buttons(
-    item.State !== "UnderWay" && !item.IsInputGone && smallButton("Run again", `Run again: ${name}`, runAgain),
+    item.State !== "UnderWay" && !item.IsInputGone && smallButton("Run again", `Run again: ${name}`, run),
     smallButton("Dismiss", `Dismiss: ${name}`, () => openItemDismissal(item, name)),
   );
 }
@@ -115,7 +110,7 @@ function itemsTable(list, job) {
     { title: "Time", kind: "plain", cell: (item) => time(timeOf(item)) },
     { title: "For", kind: "text plain", cell: ownerCell },
     { title: "Cause", kind: "text plain wide", cell: causeCell },
-    may("operate", job) && { title: "Actions", kind: "controls", cell: (item) => itemButtons(item, list) },
+    may("operate", job) && { title: "Actions", kind: "controls", cell: itemButtons },
   ];
   return table(columns, list.Items, (/** @type {Item} */ item) => item.Id, "", undefined);
 }
@@ -126,7 +121,7 @@ function itemsTable(list, job) {
  * @param {Schedule} [schedule]
  */
 function listButtons(list, job, schedule) {
-  const total = schedule ? list.Total + list.Paused : list.Total; // the job's buttons leave paused schedules alone
+  const total = schedule ? list.Total + list.Paused : list.Total; // a job's retry leaves paused schedules alone
   const ofSchedule = schedule && { Job: job, Schedule: schedule.Id, Alias: schedule.Alias };
   const dismiss = () => (ofSchedule ? openScheduleDismissal(ofSchedule) : openJobDismissal(job));
   const needsRun = total > list.UnderWay + list.Counted;

@@ -22,6 +22,7 @@ from .client import Client
 from .connector import Connector
 from .errors import (
     AccessDenied,
+    Changed,
     ClientError,
     Conflict,
     InvalidArgument,
@@ -51,6 +52,7 @@ from .results import (
     QueueRestriction,
     QueueState,
     RetryCount,
+    RunCount,
     RunRef,
     WaitCause,
     WorkStatus,
@@ -63,6 +65,7 @@ from .transport import ClientResponse
 __all__ = [
     "AccessDenied",
     "AttentionItem",
+    "Changed",
     "Client",
     "ClientError",
     "ClientResponse",
@@ -91,6 +94,7 @@ __all__ = [
     "RequestRefused",
     "ResponseLost",
     "RetryCount",
+    "RunCount",
     "RunFilters",
     "RunLike",
     "RunRef",

@@ -192,6 +192,10 @@ class Conflict(RequestRefused):
     """409: the state of the run, of the queue or of the cluster does not allow this."""
 
 
+class Changed(RequestRefused):
+    """412: what the call acts on is no longer as `if_version` says. Nothing was done."""
+
+
 class LimitReached(RequestRefused):
     """429: a limit is reached, such as that of the queue. `retry_after` says when to try again."""
 
@@ -202,6 +206,7 @@ _REFUSALS: Final = {
     403: AccessDenied,
     404: NotFound,
     409: Conflict,
+    412: Changed,
     429: LimitReached,
 }
 

@@ -26,7 +26,14 @@ class RunRef(NamedTuple):
         return f"{self.job}/{self.id}"
 
 
-class RetryCount(int):
+class RunCount(int):
+    """The number of runs that a bulk action took."""
+
+    version: str = ""
+    """That of a dry run `with_version`, for `if_version`."""
+
+
+class RetryCount(RunCount):
     """The number of runs that a bulk retry took. Its attributes count the matching runs that it left out.
 
     Those from `skipped_done` on are parts of `skipped_retried`. They are 0 when a key has returned an earlier result.
@@ -99,6 +106,12 @@ class Dismissal(list["AttentionItem"]):
 
     dropped_times: int
     """How many missing times the service was still to make up (`CatchUpSeconds`). They no longer start."""
+
+    given_up: int | None = None
+    """With `if_version`: how many items were given up. It is 0 if they were done or dismissed meanwhile."""
+
+    left: int | None = None
+    """With `if_version`: how many other items the list of the job or schedule still has."""
 
     def __init__(self, intended: Iterable[AttentionItem] = (), dropped_times: int = 0) -> None:
         super().__init__(intended)
@@ -390,6 +403,7 @@ class QueueRestriction(JsonView):
     since = _time("Since")
     until = _time("Until")
     reason = _text("Reason")
+    version = _text("Version")
 
 
 class Pool(JsonView):
@@ -479,6 +493,8 @@ class MissingList(list[MissingItem]):
     """Further items of these jobs or this schedule that are beyond the list's bounds. Only a dismissal ends them."""
     held_up: tuple[str, ...] = ()
     """The jobs that wait for the missing work of a job before them, which this list does not have."""
+    version: str = ""
+    """For `if_version`, if the list was read `with_version`."""
 
     def __bool__(self) -> bool:
         return bool(len(self) or self.counted or self.held_up)

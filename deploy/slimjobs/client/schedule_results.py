@@ -93,5 +93,8 @@ class JobSchedule(JsonView):
     source = _text("Source")
     """`Api` if it was added at runtime, else what declares it, such as `Configuration`."""
 
+    version = _text("Version")
+    """For `if_version`. It is empty in the list of a job's schedules."""
+
     owner = _optional_text("Owner")
     """The caller that added or last replaced it. Only administrators see it."""

@@ -75,7 +75,7 @@ def expression(form):
 
 
 def differences(before, after):
-    keys = {*before, *after} - {"NextExecutionTimestamp"}
+    keys = {*before, *after} - {"NextExecutionTimestamp", "Version"}
     return {key: after.get(key) for key in keys if before.get(key) != after.get(key)}
 
 
@@ -150,12 +150,15 @@ def test_other_callers_schedule_keeps_its_owner_and_input(page, served, owner, e
     assert differences(before, served.get(path)) == {"Schedule": "30 3 * * *"}
 
 
+@pytest.mark.usefixtures("failing_requests")
 def test_change_by_somebody_else_is_kept(page, served):
     path = "/job-schedules/report/contested"
     send(served, "PUT", path, NIGHTLY | {"Args": ["old"]})
     form = edit(page, served, path)
     form.get_by_label("Last day").fill("2031-12-31")
     theirs = send(served, "PUT", path, {"Schedule": "0 5 * * *", "TimeZone": "Asia/Tokyo", "Args": ["new"]})
+    press(form, "Save")
+    expect(form).to_contain_text("It is now: Every day at 05:00 (Asia/Tokyo) with new.")
     confirm(page, "Save")
     expect(page.locator(".toast")).to_contain_text("The schedule is now: Every day at 05:00 (Asia/Tokyo)")
     assert differences(theirs, served.get(path)) == {"NotAfter": "2031-12-31"}

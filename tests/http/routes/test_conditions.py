@@ -217,7 +217,7 @@ async def test_more_items_from_before_the_read_are_refused(service, route):
     ("read", "route"),
     [
         (("/missing?job=pay&withVersion", "GET"), "/missing/retry"),
-        (("/runs/retry?job=pay&dryRun", "POST"), "/runs/retry"),
+        (("/runs/retry?job=pay&dryRun&withVersion", "POST"), "/runs/retry"),
     ],
 )
 async def test_retry_starts_only_what_was_seen_and_only_once(service, read, route):
@@ -237,7 +237,7 @@ async def test_retry_starts_only_what_was_seen_and_only_once(service, read, rout
 async def test_deletion_spares_runs_that_have_failed_since_the_dry_run(service):
     await service.fail("a")
     unfinished = await started(service.client, "pay")
-    version = await service.version("/runs/delete?status=Failed&dryRun", "POST")
+    version = await service.version("/runs/delete?status=Failed&dryRun&withVersion", "POST")
     await service.end(unfinished, 1)
     assert (await service.client.post(f"/runs/delete?status=Failed&ifVersion={version}")).json == {"Count": 1}
     assert [each["Id"] for each in await service.read("/job/pay")] == [unfinished]
@@ -246,9 +246,8 @@ async def test_deletion_spares_runs_that_have_failed_since_the_dry_run(service):
 async def test_second_copy_of_a_cancellation_spares_the_run_that_got_the_slot(service):
     await started(service.client, "open")
     queued = await trigger(service.client, "open")
-    target = (
-        f"/runs/cancel?status=Running&ifVersion={await service.version('/runs/cancel?status=Running&dryRun', 'POST')}"
-    )
+    version = await service.version("/runs/cancel?status=Running&dryRun&withVersion", "POST")
+    target = f"/runs/cancel?status=Running&ifVersion={version}"
     assert (await service.client.post(target)).json == {"Count": 1}
     await in_status(service.client, queued, "Running")
     assert (await service.client.post(target)).json == {"Count": 0}

@@ -62,7 +62,8 @@ async def send(client, method, path, body):
 
 async def stored(clients, path):
     schedule = (await clients.admin.get(path)).json
-    return {key: value for key, value in schedule.items() if key != "NextExecutionTimestamp" and value is not None}
+    derived = "NextExecutionTimestamp", "Version"
+    return {key: value for key, value in schedule.items() if key not in derived and value is not None}
 
 
 async def given(clients, path, body, by="admin"):

@@ -19,6 +19,7 @@ from ..arguments import (
 from ..connector import Connector
 from ..errors import ClientError, InvalidArgument, RequestRefused
 from ..per_process import PerProcess
+from ..results import AttentionItem, Dismissal
 from ..values import Seconds, Text
 from .transport import AsyncHttpTransport
 from .waiters import AsyncWaiters
@@ -28,6 +29,8 @@ SHORT_LIVED_KEY_PREFIX: Final = "slimjobs-retry-"
 
 MAX_KEYED_RETRY_SECONDS: Final = 300.0
 """A request with a generated key must not be repeated after the service has forgotten the key."""
+
+_PREFERS_BODY: Final = {"Prefer": "return=representation"}
 
 
 class AsyncClientBase:
@@ -113,6 +116,20 @@ class AsyncClientBase:
                     raise
         return await self.transport.request("POST", path, body, key_header(key), timeout=timeout)
 
+    async def _dismiss(self, path: str, body: object, if_version: str | None) -> Dismissal:
+        """With a version, the service may dismiss only a part in one request."""
+        dismissal = Dismissal()
+        has_more = True
+        while has_more:
+            response = await self.request("POST", conditional(path, if_version), body, _PREFERS_BODY)
+            dismissal += map(AttentionItem, response.body.get("Intended", ()))
+            dismissal.dropped_times += response.body.get("DroppedTimes", 0)
+            if if_version is not None:
+                dismissal.given_up = (dismissal.given_up or 0) + response.body["Count"]
+                dismissal.left = response.body["Left"]
+            has_more = response.body.get("HasMore", False)
+        return dismissal
+
     def _report_warnings(self, response: transport.ClientResponse) -> None:
         for warning in response.body.get("Warnings", ()):
             self._on_warning(warning)
@@ -123,6 +140,10 @@ def _timeout(name: str, value: Seconds) -> float:
     if not 0 < seconds < 1e9:
         raise InvalidArgument(name, f"must be a positive number of seconds, not {value}")
     return seconds
+
+
+def conditional(path: str, if_version: str | None) -> str:
+    return transport.with_query(path, {"ifVersion": if_version})
 
 
 def key_header(key: Text | None) -> Mapping[str, str]:

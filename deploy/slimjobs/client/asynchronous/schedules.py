@@ -25,31 +25,42 @@ from ..schedule_arguments import (
 )
 from ..schedule_results import JobSchedule
 from ..values import Text
-from .base import AsyncClientBase
+from .base import AsyncClientBase, conditional
 
 
 class AsyncScheduleOperations(AsyncClientBase):
     """The methods for schedules. Each `alias` may also be the id of an existing schedule."""
 
     async def set_schedule(
-        self, job: str, alias: Text, cron: str, args: Sequence[Text] | None = None, **options: Unpack[ScheduleOptions]
+        self,
+        job: str,
+        alias: Text,
+        cron: str,
+        args: Sequence[Text] | None = None,
+        *,
+        if_version: str | None = None,
+        **options: Unpack[ScheduleOptions],
     ) -> JobSchedule:
         """Create the job's schedule with this alias, or replace it. A call that changes nothing writes nothing.
 
         What is not given returns to its default, except that the schedule keeps its pause unless `paused` is given.
         """
-        path, body = schedule_path(job, alias), schedule_body(cron, args, options, self._on_warning)
+        path = conditional(schedule_path(job, alias), if_version)
+        body = schedule_body(cron, args, options, self._on_warning)
         response = await self.transport.request("PUT", path, body, is_idempotent=True)
         self._report_warnings(response)
         return JobSchedule(response.body)
 
-    async def edit_schedule(self, job: str, alias: Text, **changes: Unpack[ScheduleChanges]) -> JobSchedule:
+    async def edit_schedule(
+        self, job: str, alias: Text, *, if_version: str | None = None, **changes: Unpack[ScheduleChanges]
+    ) -> JobSchedule:
         """Change only what is given. Raises `NotFound` if the job has no schedule with this alias.
 
         It takes `cron`, `args` and the options of `set_schedule`. None clears an option, or one of the `parameters`.
         `parameters` are added to the present ones, while `args` and `env` replace them.
         """
-        path, body = schedule_path(job, alias), schedule_patch(changes, self._on_warning)
+        path = conditional(schedule_path(job, alias), if_version)
+        body = schedule_patch(changes, self._on_warning)
         response = await self.transport.request("PATCH", path, body, is_idempotent=True)
         self._report_warnings(response)
         return JobSchedule(response.body)
@@ -69,19 +80,22 @@ class AsyncScheduleOperations(AsyncClientBase):
 
         return read()
 
-    async def pause_schedule(self, job: str, alias: Text) -> None:
+    async def pause_schedule(self, job: str, alias: Text, *, if_version: str | None = None) -> None:
         """Let a schedule start no runs until it is resumed. Runs that it has already queued go on."""
-        await self.transport.request("POST", f"{schedule_path(job, alias)}/pause", is_idempotent=True)
+        path = conditional(f"{schedule_path(job, alias)}/pause", if_version)
+        await self.transport.request("POST", path, is_idempotent=True)
 
-    async def resume_schedule(self, job: str, alias: Text) -> None:
+    async def resume_schedule(self, job: str, alias: Text, *, if_version: str | None = None) -> None:
         """End the pause of a schedule, if it has one. The times during the pause are not made up."""
-        await self.transport.request("POST", f"{schedule_path(job, alias)}/resume", is_idempotent=True)
+        path = conditional(f"{schedule_path(job, alias)}/resume", if_version)
+        await self.transport.request("POST", path, is_idempotent=True)
 
-    async def dismiss_schedule(self, job: str, alias: Text, *, reason: str | None = None) -> Dismissal:
+    async def dismiss_schedule(
+        self, job: str, alias: Text, *, reason: str | None = None, if_version: str | None = None
+    ) -> Dismissal:
         """Give up the failures and missing times of one schedule. The job's other failures stay."""
         path = f"{schedule_path(job, alias)}/dismiss"
-        response = await self.transport.request("POST", path, arguments.dismissal_body(reason))
-        return Dismissal(dropped_times=response.body["DroppedTimes"])
+        return await self._dismiss(path, arguments.dismissal_body(reason), if_version)
 
     async def run_schedule(
         self, job: str, alias: Text, *, make_up_for: datetime | int | None = None, key: Text | None = None
@@ -96,13 +110,15 @@ class AsyncScheduleOperations(AsyncClientBase):
         self._report_warnings(response)
         return RunRef(values.to_text("job", job), response.body["Id"])
 
-    async def remove_schedule(self, job: str, alias: Text) -> None:
+    async def remove_schedule(self, job: str, alias: Text, *, if_version: str | None = None) -> None:
         """Remove a schedule. Its runs go on. Raises `NotFound` if the job has none with this alias.
 
         If a response was lost and the next try finds no schedule, the first try may have removed it. That is a success.
         """
         try:
-            await self.transport.request("DELETE", schedule_path(job, alias), is_idempotent=True)
+            await self.transport.request(
+                "DELETE", conditional(schedule_path(job, alias), if_version), is_idempotent=True
+            )
         except ClientError as error:
             # The transport raises the error of the lost response, with the later refusal as its cause.
             later = error.__cause__

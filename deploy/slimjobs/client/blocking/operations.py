@@ -36,6 +36,7 @@ from ..results import (
     Pool,
     QueueState,
     RetryCount,
+    RunCount,
     RunRef,
     WorkStatus,
     joined_retries,
@@ -43,7 +44,7 @@ from ..results import (
 from ..search_results import OutputMatch, SearchCoverage, matches_of
 from ..values import Seconds, Text
 from . import runtime
-from .base import ClientBase, key_header, log_warning
+from .base import ClientBase, conditional, key_header, log_warning
 from .events import read_events
 from .output import AttemptOutput
 from .output_search import search_steps
@@ -330,6 +331,8 @@ class Operations(ClientBase):
         include_retried: bool = False,
         include_unknown: bool = False,
         key: Text | None = None,
+        with_version: bool = False,
+        if_version: str | None = None,
         **filters: Unpack[RunFilters],
     ) -> RetryCount:
         """Retry the matching runs that have ended, all or none, and return their number. `dry_run` only counts them.
@@ -340,51 +343,80 @@ class Operations(ClientBase):
         """
         query = {**arguments.run_query(filters, self._clock), "includeRetried": "true" if include_retried else None}
         query["includeUnknown"] = include_unknown or None
+        query |= {"withVersion": with_version or None, "ifVersion": if_version}
         _, headers, counts = self._bulk("retry", query, dry_run, key)
         for gap in gaps_in_period(headers.items(), query):
             self._warn_of_gap(*gap)
-        return RetryCount(counts["Count"], **{name: counts.get(each, 0) for each, name in SKIPPED_COUNTS.items()})
+        count = RetryCount(counts["Count"], **{name: counts.get(each, 0) for each, name in SKIPPED_COUNTS.items()})
+        count.version = counts.get("Version", "")
+        return count
 
-    def cancel_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
+    def cancel_runs(
+        self,
+        *,
+        dry_run: bool = False,
+        with_version: bool = False,
+        if_version: str | None = None,
+        **filters: Unpack[RunFilters],
+    ) -> RunCount:
         """Cancel the matching runs that have not ended, and return their number. `dry_run` only counts them."""
-        return int(self._bulk("cancel", arguments.run_query(filters, self._clock), dry_run).body["Count"])
+        return self._end_runs("cancel", filters, dry_run, with_version, if_version)
 
-    def delete_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
+    def delete_runs(
+        self,
+        *,
+        dry_run: bool = False,
+        with_version: bool = False,
+        if_version: str | None = None,
+        **filters: Unpack[RunFilters],
+    ) -> RunCount:
         """Delete the matching runs that have not expired, and return their number. `dry_run` only counts them."""
-        return int(self._bulk("delete", arguments.run_query(filters, self._clock), dry_run).body["Count"])
+        return self._end_runs("delete", filters, dry_run, with_version, if_version)
 
     # Queues -----------------------------------------------------------------------------------------------------------
 
-    def pause_queue(self, job: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
+    def pause_queue(
+        self, job: str, *, until: Instant | None = None, reason: str | None = None, if_version: str | None = None
+    ) -> QueueState:
         """Start no more runs of a job. Triggers are still accepted, and running jobs go on."""
-        return self._change_queue("POST", job, "pause", arguments.restriction_body(until, reason, self._clock))
+        return self._change_queue(
+            "POST", job, "pause", if_version, arguments.restriction_body(until, reason, self._clock)
+        )
 
-    def resume_queue(self, job: str) -> QueueState:
+    def resume_queue(self, job: str, *, if_version: str | None = None) -> QueueState:
         """End the pause of a queue, if it has one."""
-        return self._change_queue("POST", job, "resume")
+        return self._change_queue("POST", job, "resume", if_version)
 
     def limit_queue(
-        self, job: str, slots: int, *, until: Instant | None = None, reason: str | None = None
+        self,
+        job: str,
+        slots: int,
+        *,
+        until: Instant | None = None,
+        reason: str | None = None,
+        if_version: str | None = None,
     ) -> QueueState:
         """Let fewer runs of a job run at once than its `NumberParallelJob`."""
         body = {"Limit": values.to_json("slots", slots), **arguments.restriction_body(until, reason, self._clock)}
-        return self._change_queue("PUT", job, "limit", body)
+        return self._change_queue("PUT", job, "limit", if_version, body)
 
-    def remove_queue_limit(self, job: str) -> QueueState:
+    def remove_queue_limit(self, job: str, *, if_version: str | None = None) -> QueueState:
         """Remove the limit of a queue, if it has one."""
-        return self._change_queue("DELETE", job, "limit")
+        return self._change_queue("DELETE", job, "limit", if_version)
 
     def pools(self) -> list[Pool]:
         """The pool `all`, then the others by name."""
         return [Pool(each) for each in self.request("GET", "/pools").body]
 
-    def pause_pool(self, pool: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
+    def pause_pool(
+        self, pool: str, *, until: Instant | None = None, reason: str | None = None, if_version: str | None = None
+    ) -> QueueState:
         """Start no more runs of a pool's jobs. Pausing `all` drains the service."""
-        return self._change_pool(pool, "pause", arguments.restriction_body(until, reason, self._clock))
+        return self._change_pool(pool, "pause", if_version, arguments.restriction_body(until, reason, self._clock))
 
-    def resume_pool(self, pool: str) -> QueueState:
+    def resume_pool(self, pool: str, *, if_version: str | None = None) -> QueueState:
         """End the pause of a pool, if it has one."""
-        return self._change_pool(pool, "resume")
+        return self._change_pool(pool, "resume", if_version)
 
     # Events -----------------------------------------------------------------------------------------------------------
 
@@ -398,15 +430,17 @@ class Operations(ClientBase):
         response = self.request("GET", transport.with_query("/attention", query))
         return [AttentionItem(each) for each in response.body]
 
-    def missing(self, **filters: Unpack[RunFilters]) -> MissingList:
+    def missing(self, *, with_version: bool = False, **filters: Unpack[RunFilters]) -> MissingList:
         """The work that was not done: failed runs, dropped follow-ups, and scheduled times without a success.
 
         `job`, `jobs`, `schedule`, `day`, `parameters`, `since` and `until` apply to all items. The other filters select
         only items that have a matching failed run.
         """
         query = {**arguments.run_query(filters, self._clock), "limit": PAGE_ROWS}
-        page = self.request("GET", transport.with_query("/missing", query)).body
+        first = transport.with_query("/missing", {**query, "withVersion": with_version or None})
+        page = self.request("GET", first).body
         items = MissingList(map(MissingItem, page["Items"]))
+        items.version = page.get("Version", "")
         items.counted = page["Counted"]
         items.held_up = tuple(each["Job"] for each in page.get("HeldUp") or ())  # an older node does not tell
         while page["Next"] is not None:
@@ -421,6 +455,7 @@ class Operations(ClientBase):
         include_unknown: bool = False,
         dry_run: bool = False,
         after: str | None = None,
+        if_version: str | None = None,
         **filters: Unpack[RunFilters],
     ) -> MissingRetry:
         """Give the missing work of `job` new runs. It is safe to repeat. The filters are those of `missing`.
@@ -431,7 +466,7 @@ class Operations(ClientBase):
         query = arguments.run_query(filters, self._clock)
         if item is not None:
             query["item"] = values.to_text("item", item)
-        query |= {"includeUnknown": include_unknown or None, "dryRun": dry_run or None}
+        query |= {"includeUnknown": include_unknown or None, "dryRun": dry_run or None, "ifVersion": if_version}
         total = None
         while total is None or (after is not None and not total.is_queue_full):
             path = transport.with_query("/missing/retry", {**query, "after": after})
@@ -441,38 +476,34 @@ class Operations(ClientBase):
             after = total.next
         return total
 
-    def dismiss(self, job: str, *, reason: str | None = None) -> Dismissal:
+    def dismiss(self, job: str, *, reason: str | None = None, if_version: str | None = None) -> Dismissal:
         """Give up a job's failures and missing times, so that `attention` no longer lists them.
 
         Their queued retries and make-ups are cancelled. A run that hangs, and `JobOverdue`, stay listed.
 
         The job's day-old notices are marked as intended, so alerts no longer send them. Returns those notices.
         """
-        return self._dismiss_job(job, arguments.dismissal_body(reason))
+        return self._dismiss(f"/queues/{_job_segment(job)}/dismiss", arguments.dismissal_body(reason), if_version)
 
     def dismiss_notices(self, job: str, *, reason: str | None = None) -> Dismissal:
         """Mark a job's day-old notices and its permanent worker as intended, and return them. No work is given up."""
-        return self._dismiss_job(job, {"Notices": True, **(arguments.dismissal_body(reason) or {})})
+        body = {"Notices": True, **(arguments.dismissal_body(reason) or {})}
+        return self._dismiss(f"/queues/{_job_segment(job)}/dismiss", body, None)
 
-    def _dismiss_job(self, job: str, body: dict[str, object] | None) -> Dismissal:
-        path = f"/queues/{_job_segment(job)}/dismiss"
-        response = self.request("POST", path, body, headers={"Prefer": "return=representation"})
-        return Dismissal(map(AttentionItem, response.body["Intended"]), response.body.get("DroppedTimes", 0))
-
-    def dismiss_run(self, run: RunLike, *, reason: str | None = None) -> Dismissal:
+    def dismiss_run(self, run: RunLike, *, reason: str | None = None, if_version: str | None = None) -> Dismissal:
         """Give up one failure and its scheduled time, with the failures so far of its tries, retries and make-ups.
 
         Raises `Conflict` if the run has not failed.
         """
         body = arguments.dismissal_body(reason)
-        response = self.request("POST", f"/runs/{self._checked_id(run)}/dismiss", body)
-        return Dismissal(dropped_times=response.body["DroppedTimes"])
+        return self._dismiss(f"/runs/{self._checked_id(run)}/dismiss", body, if_version)
 
-    def dismiss_item(self, job: str, item: str, *, reason: str | None = None) -> Dismissal:
+    def dismiss_item(
+        self, job: str, item: str, *, reason: str | None = None, if_version: str | None = None
+    ) -> Dismissal:
         """Give up one item of a job's `missing` work, by its id."""
         body = {"Job": values.to_text("job", job), "Id": values.to_text("item", item)}
-        response = self.request("POST", "/missing/dismiss", body | (arguments.dismissal_body(reason) or {}))
-        return Dismissal(dropped_times=response.body["DroppedTimes"])
+        return self._dismiss("/missing/dismiss", body | (arguments.dismissal_body(reason) or {}), if_version)
 
     def events(
         self,
@@ -512,6 +543,18 @@ class Operations(ClientBase):
 
     # Shared steps -----------------------------------------------------------------------------------------------------
 
+    def _end_runs(
+        self, action: str, filters: RunFilters, dry_run: bool, with_version: bool, if_version: str | None
+    ) -> RunCount:
+        query = arguments.run_query(filters, self._clock) | {
+            "withVersion": with_version or None,
+            "ifVersion": if_version,
+        }
+        body = self._bulk(action, query, dry_run).body
+        count = RunCount(body["Count"])
+        count.version = body.get("Version", "")
+        return count
+
     def _bulk(
         self, action: str, query: Mapping[str, object], dry_run: bool, key: Text | None = None
     ) -> transport.ClientResponse:
@@ -537,13 +580,17 @@ class Operations(ClientBase):
     def _warn_of_gap(self, start: datetime, end: datetime) -> None:
         self._on_warning(describe_gap(start, end))
 
-    def _change_queue(self, method: str, job: str, route: str, body: Mapping[str, object] | None = None) -> QueueState:
-        path = f"/queues/{_job_segment(job)}/{route}"
+    def _change_queue(
+        self, method: str, job: str, route: str, if_version: str | None, body: Mapping[str, object] | None = None
+    ) -> QueueState:
+        path = conditional(f"/queues/{_job_segment(job)}/{route}", if_version)
         return QueueState(self.request(method, path, body).body)
 
-    def _change_pool(self, pool: str, route: str, body: Mapping[str, object] | None = None) -> QueueState:
+    def _change_pool(
+        self, pool: str, route: str, if_version: str | None, body: Mapping[str, object] | None = None
+    ) -> QueueState:
         path = f"/pools/{transport.quote_segment(values.to_text('pool', pool))}/{route}"
-        return QueueState(self.request("POST", path, body).body)
+        return QueueState(self.request("POST", conditional(path, if_version), body).body)
 
     def _ref(self, run: RunLike, wait_seconds: float = math.inf) -> RunRef:
         """The run with its job. Raises `WaitTimeout` if the service is unavailable for `wait_seconds`."""

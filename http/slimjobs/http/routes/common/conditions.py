@@ -21,7 +21,7 @@ from slimjobs.core.versions import CONDITIONS_LEVEL, schedule_version
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.rendering import ScheduleJson
-from slimjobs.http.routes.parameters import Parameter, RouteArguments
+from slimjobs.http.routes.parameters import Parameter, RouteArguments, switch
 from slimjobs.projections.state import State
 from slimjobs.projections.views import ScheduleRow
 
@@ -50,6 +50,7 @@ IF_SEEN: Final[Parameter[Seen | None]] = Parameter(
     default=None,
     expected="the Version of GET /missing or of a dry run",
 )
+WITH_VERSION: Final = switch("withVersion", "Give a list or a dry run its `Version`, for `ifVersion`.")
 
 
 def condition_of(context: RequestContext, arguments: RouteArguments) -> Condition | None:

@@ -23,7 +23,6 @@ ITEM: Final[Parameter[str | None]] = Parameter(
 )
 AFTER: Final = msgspec.structs.replace(CONTINUE, name="after", description="The `Next` of the previous response.")
 LIMIT: Final = integer("limit", 1, 1000, 100, 100, "The most items in the page.")
-WITH_VERSION: Final = switch("withVersion", "Add the `Version` for `ifVersion`. It changes with every event.")
 DRY_RUN: Final = switch("dryRun", "Only count the items.")
 
 

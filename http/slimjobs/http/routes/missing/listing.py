@@ -20,8 +20,8 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response
-from slimjobs.http.routes.common.conditions import log_time, version_text
-from slimjobs.http.routes.missing.forms import LIMIT, WITH_VERSION, HeldUpJson, ItemJson, PageJson
+from slimjobs.http.routes.common.conditions import WITH_VERSION, log_time, version_text
+from slimjobs.http.routes.missing.forms import LIMIT, HeldUpJson, ItemJson, PageJson
 from slimjobs.http.routes.missing.selection import ListReader, cursor_text, described_by, rows_of, selection_of
 from slimjobs.http.routes.parameters import STALE, RouteArguments
 from slimjobs.projections.history.views import RunFilter

@@ -13,7 +13,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.bodies import problems_of_unexpected_body
-from slimjobs.http.routes.common.conditions import IF_SEEN
+from slimjobs.http.routes.common.conditions import IF_SEEN, WITH_VERSION
 from slimjobs.http.routes.common.job_patterns import JOBS, narrowed
 from slimjobs.http.routes.declaration import READ, WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.missing.forms import (
@@ -21,7 +21,6 @@ from slimjobs.http.routes.missing.forms import (
     DRY_RUN,
     ITEM,
     LIMIT,
-    WITH_VERSION,
     ItemJson,
     PageJson,
     RetryJson,

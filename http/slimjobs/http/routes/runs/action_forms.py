@@ -8,11 +8,12 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.decide import errors
+from slimjobs.core.decide.commands import Seen
 from slimjobs.core.decide.runs.retries import ENDED
 from slimjobs.http.context import ApiContext, BadRequest
 from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import problems_of_unexpected_body
-from slimjobs.http.routes.common.conditions import IF_SEEN, log_time
+from slimjobs.http.routes.common.conditions import IF_SEEN, WITH_VERSION, log_time, version_text
 from slimjobs.http.routes.common.idempotency import key_problems
 from slimjobs.http.routes.parameters import RouteArguments, bad_request, switch
 from slimjobs.http.routes.runs.history import (
@@ -37,7 +38,7 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
     a make-up or a replacement. `SkippedDone`, `SkippedUnderWay`: another run has done the work, or is doing it.
     `SkippedUnknown`: it may have run. `SkippedDuplicate`: another retry does its work, or starts it as a follow-up.
 
-    A dry run has the `Version` for `ifVersion`.
+    With `withVersion`, a dry run has the `Version` for `ifVersion`.
     """
 
     count: int
@@ -76,11 +77,17 @@ def narrowed(where: views.RunFilter, allowed: Collection[views.HistoryStatus]) -
 
 
 async def selection_time(api: ApiContext, arguments: RouteArguments) -> int | None:
-    """The time at which a run must have matched: that of the condition, or in a dry run the present one."""
+    """The time at which a run must have matched: that of the condition, or the present one for a new version."""
     seen = arguments[IF_SEEN]
     if seen is not None:
         return seen.at
-    return await log_time(api) if arguments[DRY_RUN] else None
+    return await log_time(api) if arguments[WITH_VERSION] else None
+
+
+def dry_run_json(counts: CountJson, arguments: RouteArguments, at: int | None) -> CountJson:
+    if at is None or not arguments[WITH_VERSION]:
+        return counts
+    return msgspec.structs.replace(counts, version=version_text(Seen(at, counts.count)))
 
 
 def matching_since(where: views.RunFilter, at: int | None) -> views.RunFilter:

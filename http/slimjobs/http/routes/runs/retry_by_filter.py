@@ -35,7 +35,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot
 from slimjobs.http.problems import refusal_response
 from slimjobs.http.responses import HttpResponse, json_response
-from slimjobs.http.routes.common.conditions import IF_SEEN, check_count, version_text
+from slimjobs.http.routes.common.conditions import IF_SEEN, WITH_VERSION, check_count
 from slimjobs.http.routes.common.idempotency import idempotency_key, replayed
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, ResponseSpec, RouteGroup
 from slimjobs.http.routes.parameters import KEY, RouteArguments, switch
@@ -46,6 +46,7 @@ from slimjobs.http.routes.runs.action_forms import (
     ONLY_INTERNAL,
     CountJson,
     check_request,
+    dry_run_json,
     narrowed,
     required_filter,
     selection_time,
@@ -127,7 +128,7 @@ def _counts(retried: int, skipped: tuple[int, ...]) -> CountJson:
         ("Idempotent-Replayed", *START_HEADERS),
     ),
     refusals=(*ENQUEUE, errors.Changed, 503),
-    parameters=(*RUN_FILTERS, INCLUDE_RETRIED, INCLUDE_UNKNOWN, DRY_RUN, IF_SEEN, KEY),
+    parameters=(*RUN_FILTERS, INCLUDE_RETRIED, INCLUDE_UNKNOWN, DRY_RUN, WITH_VERSION, IF_SEEN, KEY),
     description=f"{FILTERED} {MIXED_GROUPS} It takes only failures, unless `status`, `day` or `id` is given. "
     "It leaves out those that `POST /runs/{id}/retry` would refuse, and starts one run for several failures of the "
     "same work. It leaves out a follow-up that the retry of its parent will start. "
@@ -165,8 +166,7 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
         select = partial(_select, api, context, bounded, skips, intent, arguments[IF_SEEN])
         if arguments[DRY_RUN]:
             selection = await select()
-            version = version_text(Seen(at or 0, selection.counts.count))
-            counts = msgspec.structs.replace(selection.counts, version=version)
+            counts = dry_run_json(selection.counts, arguments, at)
             return json_response(200, counts, selection.found.index, start_headers(selection.found.start))
         reply, counts, start = await _select_and_retry(api, context, select, skips, intent, key)
         for _ in range(MAX_SELECTIONS - 1):

@@ -1,6 +1,6 @@
 // Cancelling and deleting one run or many, and retrying many.
 
-import { ApiError, create, dryRun, getJson, send } from "../lib/api.js";
+import { ApiError, create, dryRun, getJson, send, withVersion } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { rememberUrl } from "../lib/urls.js";
@@ -70,13 +70,6 @@ export function deleteOutput(run, onDeleted) {
   );
 }
 
-/** The filter without the runs that are triggered from now on, which the viewer has not agreed to. */
-async function withoutLaterRuns(filter) {
-  const [latest] = await getJson("runs", { ...filter, limit: 1 });
-  const to = Math.max(latest?.InQueueTimestamp ?? 0, filter.from ?? 0) + 1;
-  return { ...filter, to: Math.min(to, filter.to ?? Infinity) };
-}
-
 const haveRetry = (runs) => `${count(runs, "run")} already ${runs === 1 ? "has" : "have"} a retry`;
 const wereCancelled = (runs) => `${count(runs, "run")} ${runs === 1 ? "was" : "were"} cancelled`;
 
@@ -124,18 +117,19 @@ function refusedRuns(errors) {
  * Says how many of the runs that match a filter of `GET /runs` an action applies to, and applies it if confirmed.
  * `listFilter` is the filter by which the runs were found, also if they were then selected one by one.
  */
-export const confirmMany = (action, filter, onDone, { listFilter, includeRetried }) =>
+export const confirmMany = (action, filter, onDone, { listFilter, includeRetried, news }) =>
   perform("many", async () => {
     const { verb, done, effect, applies } = ACTIONS[action];
     const path = `runs/${action}`;
     const isStillHere = rememberUrl();
     const scope = filter.from && action !== "retry" ? `${applies} ${SPARED}` : applies;
-    const query = { ...(filter.id ? filter : await withoutLaterRuns(filter)), includeRetried };
+    const query = { ...filter, includeRetried };
     const skipsCancelled = action === "retry" && filter.id && listFilter.reason !== "Cancelled";
     const cancelled = skipsCancelled ? await cancelledAmong(filter.id) : [];
     query.id &&= query.id.split(",").filter((id) => !cancelled.includes(id)).join();
+    const tryOut = (all) => dryRun(path, { query: { ...all, dryRun: true } });
     // A request with an empty `id` would select by the other filters alone.
-    const preview = query.id === "" ? { Count: 0 } : await dryRun(path, { query: { ...query, dryRun: true } });
+    const preview = query.id === "" ? { Count: 0 } : await withVersion(tryOut, query);
     const leftOutOf = (counts) => leftOut({ ...counts, SkippedCancelled: counts.SkippedCancelled || cancelled.length });
     const remarks = leftOutOf(preview);
     if (!isStillHere()) return;
@@ -153,8 +147,11 @@ export const confirmMany = (action, filter, onDone, { listFilter, includeRetried
       render(refusals, refusedRuns(error.errors ?? []));
       throw refusals.hasChildNodes() ? new ApiError(error.status, error.message) : error;
     };
-    const submit = async () => {
-      const sent = action === "retry" ? create(path, { query }).catch(listRefusals) : send("POST", path, { query });
+    const reopen = (later) => confirmMany(action, filter, onDone, { listFilter, includeRetried, news: later });
+    const shown = { version: preview.Version, news, reopen };
+    const submit = async (_, condition) => {
+      const options = { query: { ...query, ...condition } };
+      const sent = action === "retry" ? create(path, options).catch(listRefusals) : send("POST", path, options);
       const result = await sent;
       onDone();
       return [result.remark, `${done} ${count(result.Count, "run")}. `, leftOutOf(result)];
@@ -162,7 +159,7 @@ export const confirmMany = (action, filter, onDone, { listFilter, includeRetried
     const question = `${verb} ${count(preview.Count, "run")}`;
     const isPartial = !filter.id || preview.Count < filter.id.split(",").length;
     const form = openDialog(
-      { title: `${question}?`, action: question, submit, isDestructive: action !== "retry" },
+      { title: `${question}?`, action: question, submit, isDestructive: action !== "retry", shown },
       searchWarning(listFilter.q),
       h("p", null, effect),
       remarks.filter(Boolean).map((remark) => h("p", null, remark)),
@@ -171,5 +168,5 @@ export const confirmMany = (action, filter, onDone, { listFilter, includeRetried
       refusals,
     );
     // The focus would start on the offer, which is the first button, so that Enter would widen the selection.
-    if (offer) form?.querySelector(".primary").focus();
+    if (offer && !news) form?.querySelector(".primary").focus();
   });

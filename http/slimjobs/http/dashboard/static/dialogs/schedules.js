@@ -8,8 +8,8 @@ import { isExternal, may } from "../lib/service.js";
 import { currentUrl, jobUrl, navigate, rememberUrl, scheduleUrl } from "../lib/urls.js";
 import { perform, toast, warn } from "../parts/toasts.js";
 import { button, scheduleLink, select } from "../parts/widgets.js";
-import { field, fieldRow, input, openDialog } from "./dialog.js";
-import { openEditSchedule, subjectOf, withInput } from "./edit-schedule.js";
+import { field, fieldRow, input, openDialog, performOrAsk } from "./dialog.js";
+import { openEditSchedule, shownSchedule, subjectOf, withInput } from "./edit-schedule.js";
 import { makeUp, triggerSchedule } from "./make-up.js";
 import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
 import { cancelBox, cancelQueued, describeQueued, queuedRuns, reportStop } from "./queued-runs.js";
@@ -69,26 +69,32 @@ export function openAddSchedule(jobs) {
 
 const pathOf = ({ Name: job, Id: id }) => `job-schedules/${job}/${id}`;
 
-const pauseSchedule = (schedule) =>
-  perform(pathOf(schedule), async () => {
-    await send("POST", `${pathOf(schedule)}/pause`);
+function pauseSchedule(schedule) {
+  const submit = async (_, query) => {
+    await send("POST", `${pathOf(schedule)}/pause`, { query });
     await reportStop(schedule, "The schedule is paused.");
-  });
+  };
+  const options = { title: "Pause this schedule?", action: "Pause", submit, shown: shownSchedule(schedule) };
+  return performOrAsk(pathOf(schedule), options);
+}
 
 /** Resuming succeeds also for a schedule that will start nothing, so this reads what has become of it. */
-export const resumeSchedule = (schedule) =>
-  perform(pathOf(schedule), async () => {
-    await send("POST", `${pathOf(schedule)}/resume`);
+export function resumeSchedule(schedule) {
+  const submit = async (_, query) => {
+    await send("POST", `${pathOf(schedule)}/resume`, { query });
     const resumed = await getJson(pathOf(schedule)).catch(() => ({}));
     const obstacle = resumed.Ended ? "has ended." : resumed.CannotRun && `cannot run: ${resumed.CannotRun}`;
     if (!obstacle) return "The schedule is resumed.";
     toast(`The schedule is resumed, but it ${obstacle}`, "waiting", true);
-  });
+  };
+  const options = { title: "Resume this schedule?", action: "Resume", submit, shown: shownSchedule(schedule) };
+  return performOrAsk(pathOf(schedule), options);
+}
 
 /** If the response to an earlier try was lost, the schedule is gone already. That is what the viewer wanted. */
-async function removeSchedule(schedule) {
+async function removeSchedule(schedule, query) {
   try {
-    await send("DELETE", pathOf(schedule));
+    await send("DELETE", pathOf(schedule), { query });
     return "The schedule is removed.";
   } catch (error) {
     if (error.problem?.type !== "urn:slimjobs:problem:unknown-schedule") throw error;
@@ -102,15 +108,16 @@ const openRemoval = (schedule) =>
     const isStillHere = rememberUrl();
     const queued = await queuedRuns(schedule);
     if (!isStillHere()) return;
-    const submit = async ({ CancelQueued: cancels }) => {
-      const messages = [await removeSchedule(schedule)];
+    const submit = async ({ CancelQueued: cancels }, condition) => {
+      const messages = [await removeSchedule(schedule, condition)];
       if (cancels) messages.push(await cancelQueued(queued));
       await reportStop(schedule, messages.join(" "));
       const isOnItsPage = [id, alias].some((name) => name && `#${currentUrl().path}` === scheduleUrl(job, name));
       if (isOnItsPage) navigate(jobUrl(job));
     };
+    const shown = shownSchedule(schedule);
     openDialog(
-      { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
+      { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true, shown },
       h("p", null, `${subjectOf(schedule)}: ${describeSchedule(schedule)}`, withInput(schedule), "."),
       h("p", null, "Its past runs stay in the history. Any times that it is missing are given up."),
       h("p", null, describeQueued(schedule, queued)),

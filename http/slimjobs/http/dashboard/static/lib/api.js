@@ -191,12 +191,14 @@ function explainOlderNode(error) {
 export const getNewJson = (path, query) => getJson(path, query).catch(explainOlderNode);
 export const getNewPage = (path, query) => getPage(path, query).catch(explainOlderNode);
 
-/** `getNewJson` for a list with its `Version`. An older node gives the list without one. */
-export const getWithVersion = (path, query) =>
-  getJson(path, { ...query, withVersion: true }).catch((error) => {
-    if (lacksParameter(error)) return getNewJson(path, query);
-    return explainOlderNode(error);
+/** Asks for a list or a dry run with its `Version`. An older node gives it without one. */
+export const withVersion = (ask, query) =>
+  ask({ ...query, withVersion: true }).catch((error) => {
+    if (!lacksParameter(error)) throw error;
+    return ask(query);
   });
+
+export const getWithVersion = (path, query) => withVersion((all) => getJson(path, all), query).catch(explainOlderNode);
 
 /** Whether a request with `ifVersion` was refused because what it acts on has changed. */
 export const hasChanged = (error) => error.problem.type === "urn:slimjobs:problem:changed";

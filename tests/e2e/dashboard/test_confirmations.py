@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.axe import violations
-from tests.e2e.dashboard.support.browser import confirm, press, visit
+from tests.e2e.dashboard.support.browser import card, confirm, press, visit
 from tests.e2e.dashboard.support.jobs import SUCCEEDS, ended, post, runs_of
 from tests.support.clusters import cluster
 from tests.support.nodes import node
@@ -196,14 +196,17 @@ def test_schedule_that_has_got_other_input_is_not_stopped_unseen(page, served, b
 
 
 def test_bulk_deletion_spares_a_run_that_fails_while_it_asks(page, served):
-    fail(served, "a")
+    fail(served, "a", "c")
     post(served, "/queues/invoice/pause")
     queued = served.trigger("invoice", "b")
-    dialog = open_dialog(page, served, "runs?status=Failed", "Delete")
-    expect(dialog).to_contain_text("Delete 1 run?")
+    visit(page, f"{served.url}/#runs?status=Failed")
+    page.get_by_label("Select all runs of this page").check()
+    press(page, "Select all that match")
+    press(card(page, "Selection"), "Delete")
+    expect(page.get_by_role("dialog")).to_contain_text("Delete 2 runs?")
     post(served, "/queues/invoice/resume")
     served.until_status("invoice", queued, "Failed")
-    confirm(page, "Delete 1 run")
+    confirm(page, "Delete 2 runs")
     assert [run["Id"] for run in served.get("/job/invoice")] == [queued]
 
 

@@ -56,7 +56,7 @@ def dismiss(target: str, notices: bool, reason: str | None, dry_run: bool, yes: 
     job = job.lower()
     client = connect(url)
     if dry_run:
-        count = _read_list(client, job).count
+        count = _read_list(client, job).total
         if as_json:
             click.echo(json.dumps({"Name": job, "Count": count}))
         else:
@@ -95,7 +95,7 @@ def dismiss(target: str, notices: bool, reason: str | None, dry_run: bool, yes: 
 
 
 class _List(NamedTuple):
-    count: int
+    total: int
     version: str | None
     """None if the service is too old to check it."""
 
@@ -114,7 +114,7 @@ def _dismiss_job(client: Client, job: str, reason: str | None, *, asks: bool) ->
         listed = _read_list(client, job)
     except NotFound:  # the name has no list. It may still have a failure under Default, so the service decides
         listed = _List(0, None)
-    if asks and listed.count:
+    if asks and listed.total:
         return _ask_and_dismiss(client, job, reason, listed)
     try:
         dismissal = client.dismiss(job, reason=reason)
@@ -122,13 +122,13 @@ def _dismiss_job(client: Client, job: str, reason: str | None, *, asks: bool) ->
         if not options.RUN_ID.fullmatch(job):
             raise
         raise CommandError(ExitCode.FAILED, str(missing), f"for a run or a schedule, write JOB/{job}") from None
-    dismissal.given_up = listed.count
+    dismissal.given_up = listed.total
     return dismissal
 
 
 def _ask_and_dismiss(client: Client, job: str, reason: str | None, listed: _List) -> Dismissal:
     while listed.version is not None:
-        confirm(f"Give up {counted(listed.count, 'item')} of {job}?")
+        confirm(f"Give up {counted(listed.total, 'item')} of {job}?")
         try:
             return client.dismiss(job, reason=reason, if_version=listed.version)
         except Changed:
@@ -137,9 +137,9 @@ def _ask_and_dismiss(client: Client, job: str, reason: str | None, listed: _List
         except ServerTooOld, Conflict:  # the cluster's event level is too low
             break
     print_stderr("slimjobs: until all nodes are upgraded, this also gives up what fails before you answer")
-    confirm(f"Give up all missing work of {job}, now {counted(listed.count, 'item')}?")
+    confirm(f"Give up all missing work of {job}, now {counted(listed.total, 'item')}?")
     dismissal = client.dismiss(job, reason=reason)
-    dismissal.given_up = listed.count
+    dismissal.given_up = listed.total
     return dismissal
 
 

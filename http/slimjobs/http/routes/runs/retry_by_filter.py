@@ -114,7 +114,9 @@ class _Selection(NamedTuple):
 
 
 def _counts(retried: int, skipped: tuple[int, ...]) -> CountJson:
-    return CountJson(retried, *skipped[:2], *(each or msgspec.UNSET for each in skipped[2:]))
+    values = (*skipped[:2], *(each or msgspec.UNSET for each in skipped[2:]))
+    by_name = dict(zip(CountJson.__struct_fields__[1:], values, strict=False))
+    return msgspec.structs.replace(CountJson(retried), **by_name)
 
 
 @group.add(

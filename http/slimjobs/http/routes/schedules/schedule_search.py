@@ -17,6 +17,7 @@ from slimjobs.http.problems import refusal_response
 from slimjobs.http.rendering import ScheduleJson, schedule_json
 from slimjobs.http.responses import HttpResponse, StreamingResponse, schema_name
 from slimjobs.http.routes import examples
+from slimjobs.http.routes.common.conditions import with_version
 from slimjobs.http.routes.declaration import READ, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import STALE, Parameter, RouteArguments, integer, job_filter, switch
 from slimjobs.http.routes.schedules.shortening import shortened_to_fit
@@ -109,11 +110,13 @@ async def search(
         return api.refusal(reply, context)
     now_ms = api.service.wall_ms
     paused_jobs = api.service.paused_jobs((each.row.job for each in page.rows), viewer)
-    return await long_json_response(lambda: _page_json(page, paused_jobs, viewer, now_ms), reply.index)
+    return await long_json_response(lambda: _page_json(api, page, paused_jobs, viewer, now_ms), reply.index)
 
 
-def _page_json(page: SchedulePage, paused_jobs: Sequence[str], viewer: Rights, now_ms: int) -> SchedulePageJson:
-    schedules = (_found_json(each, viewer, now_ms) for each in page.rows)
+def _page_json(
+    api: ApiContext, page: SchedulePage, paused_jobs: Sequence[str], viewer: Rights, now_ms: int
+) -> SchedulePageJson:
+    schedules = (with_version(api, _found_json(each, viewer, now_ms), each.row, viewer) for each in page.rows)
     if len(page.rows) > 1:
         schedules = (shortened_to_fit(each, PAGE_BYTES // len(page.rows)) for each in schedules)
     return SchedulePageJson(

@@ -195,19 +195,21 @@ def test_schedule_that_has_got_other_input_is_not_stopped_unseen(page, served, b
     assert all(each["Paused"] for each in served.get("/job-schedules/report"))
 
 
-def test_bulk_deletion_spares_a_run_that_fails_while_it_asks(page, served):
-    fail(served, "a", "c")
-    post(served, "/queues/invoice/pause")
-    queued = served.trigger("invoice", "b")
+def test_bulk_action_that_would_take_more_runs_asks_again(page, served):
+    fail(served, "a", "b")
     visit(page, f"{served.url}/#runs?status=Failed")
     page.get_by_label("Select all runs of this page").check()
-    press(page, "Select all that match")
     press(card(page, "Selection"), "Delete")
-    expect(page.get_by_role("dialog")).to_contain_text("Delete 2 runs?")
-    post(served, "/queues/invoice/resume")
-    served.until_status("invoice", queued, "Failed")
+
+    def count_one_less(route):
+        route.continue_(url=re.sub(r"(ifVersion=\d+)-2", r"\1-1", route.request.url))
+
+    before_next_request(page, "/runs/delete", count_one_less)
+    press(page.get_by_role("dialog"), "Delete 2 runs")
+    expect(page.get_by_role("dialog")).to_contain_text(CHANGED)
+    assert len(served.get("/job/invoice")) == 2
     confirm(page, "Delete 2 runs")
-    assert [run["Id"] for run in served.get("/job/invoice")] == [queued]
+    assert served.get("/job/invoice") == []
 
 
 def test_service_that_cannot_check_is_not_trusted_silently(page, served):

@@ -1,6 +1,7 @@
 """`GET /jobs/schedules` finds what a caller sees of a schedule, and nothing else."""
 
 import json
+from unittest.mock import ANY
 from urllib.parse import urlencode
 
 import pytest
@@ -67,7 +68,8 @@ async def test_each_caller_gets_its_jobs_including_those_without_a_definition(cl
         page = await search(client)
         assert page["Total"] == len(jobs)
         assert page["Jobs"] == jobs
-        assert page["Schedules"] == [(await client.get(f"/job-schedules/{job}")).json[0] for job in jobs]
+        listed = [(await client.get(f"/job-schedules/{job}")).json[0] for job in jobs]
+        assert page["Schedules"] == [each | {"Version": ANY} for each in listed]
     assert (await search(clients.read, q="payroll"))["Total"] == 0
     assert (await search(clients.read, q="payroll"))["NextTimestamp"] is None
     assert (await search(clients.admin, job="deploy-free"))["Total"] == 1

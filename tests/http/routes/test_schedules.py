@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
+from unittest.mock import ANY
 
 import pytest
 import trio
@@ -160,7 +161,7 @@ async def test_location_shows_the_new_schedule(client: Client) -> None:
     await add_schedule(client, {"Schedule": "@hourly"})
     location = await add_schedule(client, {"Schedule": "@daily", "Args": ["42"]})
     response = await client.get(location)
-    assert (response.status, response.json) == (200, await shown(client, location))
+    assert (response.status, response.json) == (200, await shown(client, location) | {"Version": ANY})
     head = await client.request("HEAD", location)
     assert (head.status, head.body, head.headers["content-length"]) == (200, b"", str(len(response.body)))
     await client.delete(location)

@@ -1,6 +1,7 @@
 """`PUT` of a schedule, aliases in the other routes, the warnings about doubles, and the filter of lists."""
 
 import json
+from unittest.mock import ANY
 
 import msgspec
 import pytest
@@ -59,7 +60,7 @@ async def test_alias_names_one_schedule_in_every_route(clients):
     assert (await client.post(f"{PATH}/pause")).json == {"Id": schedule, "Paused": True}
     moved = await put(client, f"{JOB}/{schedule}", MOVED)
     assert (moved.status, moved.json["Alias"], moved.json["Paused"]) == (200, "customer-17", True)
-    assert (await client.get(JOB)).json == [moved.json]
+    assert [each | {"Version": ANY} for each in (await client.get(JOB)).json] == [moved.json]
     assert (await client.post(f"{PATH}/resume")).json == {"Id": schedule, "Paused": False}
     key = {"idempotency-key": "once"}
     first, second = [await client.post(f"{each}/run", headers=key) for each in (PATH, f"{JOB}/{schedule}")]
@@ -186,7 +187,8 @@ async def test_role_edits_shown_values_and_becomes_the_owner(clients):
     assert (await put(clients.operate, PATH, read | {"Schedule": "0 9 29 2 *"})).status == 200
     stored = (await clients.admin.get(PATH)).json
     assert (stored["Owner"], stored["Parameters"]) == ("operate", {"CUSTOMER": "17"})
-    assert (await clients.admin.get("/job-schedules?owner=operate")).json == [stored]
+    [listed] = (await clients.admin.get("/job-schedules?owner=operate")).json
+    assert listed | {"Version": ANY} == stored
     [change] = [each for each in (await clients.admin.get("/changes")).json if each["Action"] == "Changed"]
     assert {each["Field"]: (each["From"], each["To"]) for each in change["Fields"]} == {
         "Expression": ("0 8 29 2 *", "0 9 29 2 *"),

@@ -37,10 +37,10 @@ def test_each_mark_is_printed_on_stderr(service, command):
         service.advance(DAY)
         return [text.partition(" since ")[0] for text in command(f"dismiss report {options}")]
 
-    dismissed = "the missing work of report is dismissed\n"
+    dismissed = "the missing work of report is dismissed: 0 items\n"
     marked = "marked as intended: its schedule '@daily' has been paused"
     assert dismiss() == [dismissed, f"slimjobs: {marked}"]
-    assert dismiss("--json") == ['{"Name": "report"}\n', f"slimjobs: {marked}"]
+    assert dismiss("--json") == ['{"Name": "report", "Count": 0}\n', f"slimjobs: {marked}"]
     assert command("status").err.count("notice: report: its schedule") == 2
 
 

@@ -224,7 +224,7 @@ def test_waiting_times_are_dropped_counted_and_not_made_up(start):
     printed = app.command("dismiss report/a --json")
     assert json.loads(printed.out) == {"Name": "report", "Schedule": "a", "DroppedTimes": 3}
     printed = app.command("dismiss report")
-    assert printed.out == "the missing work of report is dismissed\n"
+    assert printed.out == "the missing work of report is dismissed: 6 items\n"
     assert printed.err == "slimjobs: dropped 6 waiting times, which slimjobs will not make up\n"
     app.client.resume_queue("report")
     assert app.states(last=3) == []

@@ -16,7 +16,7 @@ from slimjobs.deploy.cli.client import Row
 
 _KEYS_OF_THE_SERVICE: Final = frozenset(
     {"Owner", "Ended", "PassedOver", "NextExecutionTimestamp", "LastExecutionTimestamp", "LastOutcome", "Warnings"}
-    | {"CatchUpOf", "UnlistedTimes", "UnknownUntil", "CannotRun"}
+    | {"CatchUpOf", "UnlistedTimes", "UnknownUntil", "CannotRun", "Version"}
 )
 
 

@@ -9,12 +9,14 @@ import sys
 
 import pytest
 
+from tests.e2e.support.cgroups import POD_MIB, memory_group
 from tests.e2e.support.limit_filling import CONFIGURATION
 from tests.e2e.support.limited_pods import limited_node, limited_pods
+from tests.support.nodes import node as single_node
 from tests.support.processes import until
 
 RECORDED_MIB = {
-    "Python 3.15 of conda-forge on x86_64": {"processes": 45.3, "kubernetes": 43.1},
+    "Python 3.15 of conda-forge on x86_64": {"processes": 45.3, "kubernetes": 43.1, "processes with pip": 50.8},
 }
 """The anonymous memory of a leader's pod, by build of Python. With processes, it includes the guard.
 
@@ -50,6 +52,14 @@ def check_size(node, orchestrator):
 def test_node_with_processes_has_not_grown(tmp_path):
     with limited_node(tmp_path, {"report": {"Command": ["true"]}}) as node:
         check_size(node.ready(), "processes")
+
+
+def test_node_without_the_images_bytecode_has_not_grown(tmp_path):
+    jobs = {"report": {"Command": ["true"]}}
+    with single_node(tmp_path / "first", jobs) as first:  # writes the ordinary bytecode, as pip does
+        first.ready()
+    with memory_group(POD_MIB) as pod, single_node(tmp_path / "second", jobs, cgroup=pod) as node:
+        check_size(node.ready(), "processes with pip")
 
 
 def test_node_on_kubernetes_has_not_grown(quiet_plane, tmp_path):

@@ -51,7 +51,7 @@ def store_outputs(root: Path, runs: int, outputs: int) -> None:
     _write_text(root / "text")
     subprocess.run(["gzip", "--keep", root / "text"], check=True)
     with _node(root) as node:
-        client = node.ready().client
+        client = node.ready(600).client
         for numbers in batched(range(runs), 1000, strict=False):
             created = client.request("POST", "/jobs", [{"Name": "small", "Args": [f"#{each}."]} for each in numbers])
             client.wait(created.body[-1]["Id"])
@@ -64,7 +64,9 @@ def store_outputs(root: Path, runs: int, outputs: int) -> None:
 def measure(root: Path, runs: int, outputs: int) -> list[Row]:
     """With a new node, whose peak of memory is then that of the searches."""
     with _node(root) as node:
-        before = memory_mib(node.ready().pid, "VmHWM")
+        node.ready(600).settle(600)
+        Path(f"/proc/{node.pid}/clear_refs").write_text("5")  # forgets the peak of the start
+        before = memory_mib(node.pid)
         rows = [*_small(node, runs), *_large(node, root / "text", outputs)]
         peak = memory_mib(node.pid, "VmHWM")
     goal = with_result("within 76 MiB", peak <= 76, "memory")

@@ -83,9 +83,9 @@ class OutputScan:
 
     def __init__(self, step: SearchStep, target: SearchTarget) -> None:
         self.target = target
-        self.error: OutputMissing | None = OutputMissing()
-        """Why the output could not be read. The reader clears it after a read without an error."""
         self.has_begun = False
+        self._outcome = SearchOutcome.MISSING  # unless a read ends otherwise
+        self._error = ""
         self._step = step
         self._is_in_first_line = target.position is not None
         self._search = LineSearch(
@@ -120,18 +120,22 @@ class OutputScan:
         try:
             all(map(self.feed, items))
         except OutputMissing as error:
-            self.error = error
+            self.end(error)
         else:
-            self.error = None
+            self.end(None)
+
+    # The exception is not kept, since its traceback would keep the source open.
+    def end(self, error: OutputMissing | None) -> None:
+        """Record how a read has ended."""
+        if error is None:
+            self._outcome = SearchOutcome.HAS_GAP if self._has_gap else SearchOutcome.WHOLE
+        elif isinstance(error, OutputUnavailable):
+            self._outcome = SearchOutcome.UNAVAILABLE
+            self._error = str(error)
 
     def findings(self) -> Findings:
         lines = (*self._lines, *self._search.end_line())
-        if isinstance(self.error, OutputUnavailable):
-            return Findings(SearchOutcome.UNAVAILABLE, lines, str(self.error))
-        if self.error is not None:
-            return Findings(SearchOutcome.MISSING, lines)
-        outcome = SearchOutcome.HAS_GAP if self._has_gap else SearchOutcome.WHOLE
-        return Findings(outcome, lines, resume_at=self._stop_at if self._has_stopped else None)
+        return Findings(self._outcome, lines, self._error, self._stop_at if self._has_stopped else None)
 
 
 async def search_by_reading(port: OutputPort, search: OutputSearch) -> Sequence[Findings]:
@@ -143,11 +147,11 @@ async def search_by_reading(port: OutputPort, search: OutputSearch) -> Sequence[
             try:
                 await _read(port, query, scan, step, deadline)
             except OutputMissing as error:
-                scan.error = error
+                scan.end(error)
                 if not (scan.has_begun or isinstance(error, OutputUnavailable)):
                     continue
             else:
-                scan.error = None
+                scan.end(None)
             break
         if trio.current_time() >= deadline:
             step.spend(STEP_BYTES)

@@ -2,11 +2,13 @@
 
 import json
 import subprocess
+import time
 
 import pytest
 
 from slimjobs.client import AsyncClient, Client, SearchCoverage
 from slimjobs.core.orchestrators.process.outputs.directory import STORE_NAME
+from tests.client.support.relay import refuse_with, relay
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.builds import CURRENT, LAST_CODE, extract_release
 from tests.support.clusters import Cluster
@@ -43,7 +45,7 @@ def ran(served, job, script):
 
 def expired(served, job, script):
     run = ran(served, job, script)
-    until(lambda: run.id not in [each.id for each in served.client.current_runs(job)], "the run has expired")
+    until(lambda: not list(served.client.current_runs(job)), "the job's runs have expired", pause=0.05)
     return run
 
 
@@ -84,7 +86,7 @@ def test_running_attempt_is_searched_as_far_as_it_has_got(served, tmp_path):
 
 
 def test_stored_output_is_searched_also_if_it_is_empty(served):
-    expired(served, "stored", "true")
+    ran(served, "stored", "true")
     run = expired(served, "stored", "seq 100000")
     runner = served.directory / "runner"
     until(lambda: (runner / STORE_NAME).exists() and not any(runner.glob("outputs/*.stored.*")), "both are stored")
@@ -95,7 +97,7 @@ def test_stored_output_is_searched_also_if_it_is_empty(served):
 
 
 def test_exit_code_1_needs_all_output(served):
-    expired(served, "unstored", "echo 1")
+    ran(served, "unstored", "echo 1")
     failed = expired(served, "unstored", "seq 10000; exit 1")
     summary = "of 2 runs, 1 had no output left, 1 had only the kept end\n"
     assert grep(served, 6, "1234", "unstored").stderr == f"slimjobs: not found in what could be searched: {summary}"
@@ -163,6 +165,25 @@ def test_absent_service_and_full_disk_are_errors(served):
     with open("/dev/full", "w") as full:
         command = [*CURRENT.program, "logs", "--url", served.url, "--grep", "a", "silent"]
         assert subprocess.run(command, stdout=full, stderr=subprocess.DEVNULL, check=False).returncode == 2
+
+
+def responding(served, headers, step):
+    """A proxy that answers the first request itself."""
+    head = f"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nX-SlimFaas-Index: 1\r\n{headers}\r\n"
+    return relay(served, refuse_with(f"{head}{json.dumps(step)}".encode()))
+
+
+def test_exit_code_1_needs_the_whole_history(served):
+    step = {"Found": [], "Runs": {"Whole": 3}, "Error": None, "Next": None}
+    now_ms = time.time_ns() // 1_000_000
+    for period, code in (([], 6), (["--since", now_ms - 1], 6), (["--since", now_ms], 1)):
+        with responding(served, f"X-SlimFaas-History-From: {now_ms}\r\n", step) as proxy:
+            assert ("the history begins at" in grep(proxy, code, "a", *period).stderr) == (code == 6)
+
+
+def test_response_that_cannot_be_understood_is_an_error(served):
+    with responding(served, "", {}) as proxy:
+        grep(proxy, 2, "a")
 
 
 async def test_both_clients_report_what_was_not_searched(served):

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import NamedTuple
+lazy import traceback
 
 import click
 
@@ -23,6 +24,7 @@ from slimjobs.deploy.cli.client import command_error, connect, print_warning
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.reports.coverage import ListRequest, coverage_of
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
+from slimjobs.deploy.cli.reports.restarts import restarts_for
 from slimjobs.deploy.cli.reports.unknown_names import unknown_job_error, unknown_schedule_note
 from slimjobs.deploy.cli.sources.candidates import ANY_SCHEDULE, GROUP
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
@@ -37,6 +39,14 @@ class Grep(NamedTuple):
     as_json: bool
 
 
+class _Selection(NamedTuple):
+    where: HistoryFilter
+    run_id: str | None
+    """Set if the argument names one run."""
+    group_ms: int | None
+    """When the selected group was triggered. The history before that has none of its items."""
+
+
 def print_matches(url: str, grep: Grep, options: RunOptions) -> None:
     """Search the runs that the options select. `job` may also name one run. Raises `CommandError`."""
     if not grep.text or len(grep.text) > 1000 or re.search("[\0-\x08\n-\x1f\x7f\ud800-\udfff]", grep.text):
@@ -47,18 +57,20 @@ def print_matches(url: str, grep: Grep, options: RunOptions) -> None:
         code, message = ExitCode.USAGE, str(command_error(error))
     except CommandError as error:
         code, message = ExitCode.USAGE, str(error)
-    except BrokenPipeError:
+    except BrokenPipeError, click.UsageError:
         raise
     except OSError as error:
         discard_output()
         code, message = ExitCode.USAGE, str(error)
+    except Exception:  # noqa: BLE001 - Python would exit with 1
+        code, message = ExitCode.USAGE, traceback.format_exc().rstrip()
     if code is not ExitCode.OK:
         raise CommandError(code, message)
 
 
 def _search(source: RemoteHistory, grep: Grep, options: RunOptions) -> tuple[ExitCode, str]:
     began_ms = time.time_ns() // 1_000_000
-    where, run_id = _selection(source, options)
+    where, run_id, group_ms = _selection(source, options)
     coverage = SearchCoverage()
     with progress("runs", "searching") as report:
         matches = islice(_matches(source, grep, {**where.parameters(), "id": run_id}, coverage, report), grep.limit)
@@ -67,7 +79,7 @@ def _search(source: RemoteHistory, grep: Grep, options: RunOptions) -> tuple[Exi
         unknown = unknown_job_error(source, where) or unknown_schedule_note(source, where)
         if unknown:
             return ExitCode.USAGE, unknown
-    notes, lacks_runs = ([], False) if run_id else _history_notes(source, where, began_ms)
+    notes, lacks_runs = ([], False) if run_id else _history_notes(source, where, group_ms, count, began_ms)
     if count == grep.limit:
         notes = [f"the search has stopped at --limit {count}"]
     for note in notes:
@@ -81,13 +93,15 @@ def _search(source: RemoteHistory, grep: Grep, options: RunOptions) -> tuple[Exi
         if not coverage.is_complete:
             print_warning(f"there may be more: {summary}")
         return ExitCode.OK, ""
-    if lacks_runs or not coverage.is_complete:
+    if not coverage.is_complete:
         return ExitCode.INCOMPLETE, f"not found in what could be searched: {summary}"
+    if lacks_runs:
+        return ExitCode.INCOMPLETE, f"not found, but runs may be missing: {summary}"
     return ExitCode.FAILED, f"not found: {summary if coverage.runs else 'no such run has started'}"
 
 
-def _selection(source: RemoteHistory, options: RunOptions) -> tuple[HistoryFilter, str | None]:
-    """The filter, and the id if the argument names one run. A group stands for its items."""
+def _selection(source: RemoteHistory, options: RunOptions) -> _Selection:
+    """A group stands for its items."""
     name = options["job"] or ""
     run = None
     if "/" in name:
@@ -98,13 +112,16 @@ def _selection(source: RemoteHistory, options: RunOptions) -> tuple[HistoryFilte
         options = {**options, "job": None}
     with suggesting_ids(group=GROUP, schedule=ANY_SCHEDULE):
         where = with_patterns(run_filter(options))
-    if where.group is not None and not source.find_run(options["group"] or "").get("Progress"):
+    group = source.find_run(options["group"]) if options["group"] else None
+    if group is None and run is not None and run.get("Progress"):
+        group = run
+        run = None
+    run_id = None if run is None else run["Id"]
+    if group is None:
+        return _Selection(where, run_id, None)
+    if not group.get("Progress"):
         raise CommandError(ExitCode.USAGE, f"{options['group']} is not a group")
-    if run is None:
-        return where, None
-    if run.get("Progress") and where.group is None:
-        return where._replace(group=run["Id"]), None
-    return where, run["Id"]
+    return _Selection(where._replace(group=group["Id"]), run_id, group["InQueueTimestamp"])
 
 
 def _matches(
@@ -130,7 +147,7 @@ def _print_text(matches: Iterator[OutputMatch]) -> int:
     for match in matches:
         attempt = f"attempt {match.attempt}: " if match.attempts > 1 else ""
         line = "\t".join(map(printable, match.line.split("\t")))
-        sys.stdout.write(f"{match.ref}  {attempt}{line}\n")
+        sys.stdout.buffer.write(f"{match.ref}  {attempt}{line}\n".encode())  # in any locale, as `logs` does
         count += 1
     sys.stdout.flush()
     return count
@@ -149,8 +166,16 @@ def _print_json(matches: Iterator[OutputMatch]) -> int:
     return count
 
 
-def _history_notes(source: RemoteHistory, where: HistoryFilter, began_ms: int) -> tuple[list[str], bool]:
-    """What `history` would say about these runs, and whether the list may lack some that were asked for."""
-    coverage = coverage_of(source, ListRequest("runs", where, None, False, began_ms), 0, is_capped=False)
+def _history_notes(
+    source: RemoteHistory, where: HistoryFilter, group_ms: int | None, count: int, began_ms: int
+) -> tuple[list[str], bool]:
+    """What `history` would say about these runs, and whether a search without matches may have missed some."""
+    if group_ms is not None:
+        where = where._replace(since=max(group_ms, where.since or 0))
+    coverage = coverage_of(source, ListRequest("runs", where, None, False, began_ms), count, is_capped=False)
     errors = [*source.check_search(where), *coverage.errors]
-    return [*coverage.notes, *errors], bool(errors or source.gaps_touching(*where.period()))
+    first, last = where.period()
+    lacks_runs = not count and bool(
+        errors or source.gaps_touching(first, last) or restarts_for(source, first, last).lost
+    )
+    return [*coverage.notes, *errors], lacks_runs

@@ -75,7 +75,7 @@ def test_cancellation_has_an_unknown_outcome(page, served):
     press(page, "Cancel")
     press(page, "Cancel run")
     expect(page.get_by_role("dialog").get_by_role("alert")).to_have_text(
-        "The service does not respond: a gateway reports the error 503. "
+        "The service did not respond: a gateway reports the error 503. "
         "The request may or may not have been carried out."
     )
 

@@ -5,7 +5,7 @@
 import { ApiError, cannotCheck, hasChanged, isOutcomeUnknown } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { doubtCaller, refresh } from "../lib/service.js";
-import { perform, toast } from "../parts/toasts.js";
+import { perform, toast, toastError } from "../parts/toasts.js";
 import { button, buttons, notice, wholeWords, withLocalTimes } from "../parts/widgets.js";
 
 const MAX_ERRORS_SHOWN = 10;
@@ -174,7 +174,7 @@ export function openDialog({ title, action, submit, isDestructive, secondary, sh
       if (!(error instanceof ApiError)) throw error;
       if (error.status === 401 || error.status === 403) doubtCaller();
       if (dialog.open) showError(form, error);
-      else toast(error.message, "bad");
+      else toastError(error);
       return false;
     } finally {
       form.ariaBusy = null;

@@ -37,6 +37,17 @@ export class SignedOutError extends ApiError {
   }
 }
 
+/** No node has responded. `cause` is empty, or such as ": a gateway reports the error 502". */
+class UnreachableError extends ApiError {
+  constructor(cause = "") {
+    super(0, `The service does not respond${cause}.`);
+    this.pastMessage = `The service did not respond${cause}.`;
+  }
+}
+
+/** Whether the error only says that the page is disconnected, so that it is outdated once the page is live again. */
+export const isDisconnection = (error) => error instanceof UnreachableError || error instanceof SignedOutError;
+
 /** A request timed out while the page was blocked or suspended. */
 export class InterruptedError extends ApiError {
   constructor() {
@@ -57,8 +68,7 @@ function requireToken(token) {
 }
 
 /** The error for a request that ended without its whole response. */
-const unanswered = (signal, message) =>
-  signal?.reason === INTERRUPTED ? new InterruptedError() : new ApiError(0, message);
+const unanswered = (signal, error) => (signal?.reason === INTERRUPTED ? new InterruptedError() : error);
 
 /** For each response: its `signal`, which also ends the reading of its body, and the `viewerToken` at its request. */
 const requestOf = new WeakMap();
@@ -96,7 +106,7 @@ export async function request(method, path, { query, body, headers, token = stor
       signal: limit,
     });
   } catch {
-    throw unanswered(limit, "The service does not respond.");
+    throw unanswered(limit, new UnreachableError());
   }
   // A node serves such a read as if it had no token. Its empty lists would pass for those of the token's holder.
   const isTokenRefused = method === "GET" && response.headers.get("WWW-Authenticate")?.includes("invalid_token");
@@ -109,7 +119,7 @@ export async function request(method, path, { query, body, headers, token = stor
   if (response.type === "opaqueredirect" || (!problem?.detail && [401, 403].includes(response.status)))
     throw new SignedOutError();
   if (response.status >= 500 && !isFromNode(response, problem))
-    throw new ApiError(0, `The service does not respond: a gateway reports the error ${response.status}.`);
+    throw new UnreachableError(`: a gateway reports the error ${response.status}`);
   const message = problem?.detail ?? `The response was ${response.status}.`;
   const retryAfterMs = (problem && 1000 * response.headers.get("Retry-After")) || 0;
   throw new ApiError(response.status, message, problem?.errors, retryAfterMs, problem ?? {});
@@ -127,7 +137,7 @@ const keepDigits = (_, value, context) =>
 export async function bodyOf(response, form = "json") {
   const { signal, viewerToken } = requestOf.get(response);
   const body = await response[form === "json" ? "text" : form]().catch(() => {
-    throw unanswered(signal, "The response broke off, or took too long to arrive.");
+    throw unanswered(signal, new ApiError(0, "The response broke off, or took too long to arrive."));
   });
   requireToken(viewerToken);
   try {
@@ -225,7 +235,8 @@ export async function send(method, path, options) {
     return response.status === 204 ? null : await bodyOf(response);
   } catch (error) {
     if (error.status !== 0 || error instanceof TokenGoneError) throw error;
-    throw new ApiError(0, `${error.message} The request may or may not have been carried out.`);
+    // This message stays when the service is back, since the viewer must still check the outcome.
+    throw new ApiError(0, `${error.pastMessage ?? error.message} The request may or may not have been carried out.`);
   }
 }
 

@@ -57,7 +57,7 @@ export const isUnreachable = (member) =>
 /**
  * Dispatches "redraw" and "refresh" for the router, "refresh" also for a new `state`, "changed" for a new `index`,
  * "identified" as soon as `service.caller` is set, "forgotten" when the token and that caller are gone, and then
- * "expired" if that is because the service has stopped accepting the token.
+ * "expired" if that is because the service has stopped accepting the token. "reconnected" ends a disconnection.
  */
 export const signals = new EventTarget();
 
@@ -142,6 +142,7 @@ function accept({ state, index = service.index, date }) {
   if (state === service.state && index === service.index) return;
   const isNewState = state !== service.state;
   if (isNewState) checked.clusterInterval = undefined;
+  if (isDisconnected() && !isDisconnected(state)) signals.dispatchEvent(new Event("reconnected"));
   Object.assign(service, { state, index });
   allowStaleReads(state === "leaderless");
   signals.dispatchEvent(new Event(isNewState ? "refresh" : "changed"));

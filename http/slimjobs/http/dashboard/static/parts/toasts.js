@@ -1,9 +1,9 @@
 // Short messages about the result of an action.
 
-import { ApiError } from "../lib/api.js";
+import { ApiError, isDisconnection } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { keepingFocus } from "../lib/focus.js";
-import { doubtCaller, refresh } from "../lib/service.js";
+import { doubtCaller, refresh, signals } from "../lib/service.js";
 import { button, icon, wholeWords } from "./widgets.js";
 
 const SHOWN_MS = 8000;
@@ -22,6 +22,15 @@ export function toast(content, tone = "good", stays = tone === "bad") {
   return item;
 }
 
+/** Shows the error of an action. One that only reports a lost connection ends with that. */
+export function toastError(error) {
+  toast(error.message, "bad").toggleAttribute("data-disconnection", isDisconnection(error));
+}
+
+signals.addEventListener("reconnected", () =>
+  keepingFocus(() => document.querySelectorAll(".toast[data-disconnection]").forEach((item) => item.remove())),
+);
+
 /** Shows the `Warnings` of a response, if it has any. They stay until they are dismissed. */
 export function warn(warnings) {
   if (warnings?.length) toast(`Warning: ${warnings.join("; ")}`, "waiting", true);
@@ -39,7 +48,7 @@ export async function perform(name, action) {
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     if (error.isRefusal) doubtCaller();
-    toast(error.message, "bad");
+    toastError(error);
   } finally {
     running.delete(name);
     refresh();

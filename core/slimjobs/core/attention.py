@@ -57,6 +57,7 @@ class AttentionKind(StrEnum):
 @added(12, "holds_up", optional=True)
 @added(12, "late_count", "deadline", "late_schedules", "expected_end", optional=True)
 @added(12, "version", optional=True)
+@added(12, "is_resolved", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -111,6 +112,8 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """For an early warning: when the work with `deadline` is expected to end. `late_count` is then expected too."""
     version: str = ""
     """That of its pause, limit or paused schedule, for callers with a role."""
+    is_resolved: bool = False
+    """For an outage: none of its work is missing any more."""
 
     @property
     def is_fault(self) -> bool:

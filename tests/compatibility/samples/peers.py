@@ -453,6 +453,7 @@ RESULTS = {
     "Dismissed/count": Dismissed(count=3),
     "Dismissed/version": Dismissed((AttentionEntry("QueuePaused", AttentionSeverity.FAULT, "", "", version="none"),)),
     "Dismissed/risk": Dismissed((AttentionEntry("DeadlineAtRisk", AttentionSeverity.NOTICE, "", "", expected_end=AT),)),
+    "Dismissed/resolved": Dismissed((AttentionEntry("Outage", AttentionSeverity.NOTICE, "", "", is_resolved=True),)),
     "Dismissed/late": Dismissed(
         (
             AttentionEntry(

@@ -95,8 +95,9 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
     holdups = query.holdups or Holdups()
     items = of_state.items(schedules, holdups, of_service, query.failures)
     listed = yield from _capped(chain(items, of_state.held_up(holdups, query.findings)))
+    outages = (yield from recent_outages(state, query.rights, ctx.now_ms, budget)) if query.with_outages else []
     entries = [
-        *(recent_outages(state, query.rights, ctx.now_ms) if query.with_outages else ()),
+        *outages,
         *(each for each in (*query.failures, *of_service) if not each.job),
         *listed,
         *(of_state.with_held_up_jobs(each) for each in of_service if each.job),

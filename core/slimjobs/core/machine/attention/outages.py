@@ -2,19 +2,24 @@
 
     The service was down at least from 02:15 to 04:01, so 22 scheduled times were skipped: poll (21), dump (1)
 
-The poll's next run has settled its times within a second, so without this notice nobody would learn of them.
+The poll's next run has settled its times within a second, so without this notice nobody would learn of them. Once
+no work of that period is missing, the listed notice says so.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from datetime import date, datetime
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from msgspec.structs import replace
+
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
 from slimjobs.core.decide.schedules.catch_up import MAX_GAP_MS
+from slimjobs.core.machine.attention.missing_work import MissingWork
+from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.utc import DAY_MS, utc_offset_seconds
 from slimjobs.projections.state import State
@@ -23,10 +28,34 @@ from slimjobs.projections.work.outages import Outage
 MAX_NAMED_JOBS: Final = 10
 
 
-def recent_outages(state: State, viewer: Rights, now_ms: int) -> Iterator[AttentionEntry]:
+def recent_outages(state: State, viewer: Rights, now_ms: int, budget: StepBudget) -> Steps[list[AttentionEntry]]:
     """The entries of the last day's outages, the latest first."""
-    recent = (each for each in reversed(state.outages) if each.is_worth_notice and each.is_recent(now_ms))
-    return filter(None, (outage_entry(state, each, viewer) for each in recent))
+    entries = []
+    for outage in [each for each in reversed(state.outages) if each.is_worth_notice and each.is_recent(now_ms)]:
+        entry = outage_entry(state, outage, viewer)
+        if entry is None:
+            continue
+        # An external caller does not see all missing work, not even of a public job.
+        if viewer.has_role and not (yield from _has_missing_work(outage, MissingWork(state, viewer, budget))):
+            entry = replace(entry, text=f"{entry.text}. That work has since been done or given up", is_resolved=True)
+        entries.append(entry)
+    return entries
+
+
+def _has_missing_work(outage: Outage, work: MissingWork) -> Steps[bool]:
+    """Work that is paused or under way counts. So does work that is only counted, since its times are unknown."""
+    for job in work.jobs():
+        if job not in outage.skipped and not outage.of_other_jobs:
+            continue
+        summary = yield from work.summary(job)
+        if summary.counted or summary.paused_counted:
+            return True
+        for item in work.items(job) if summary.of_schedules or summary.paused else ():
+            if item is None:
+                yield
+            elif item.schedule is not None and item.since <= outage.until and outage.since <= (item.instant or 0):
+                return True
+    return False
 
 
 def outage_entry(state: State, outage: Outage, viewer: Rights) -> AttentionEntry | None:

@@ -136,7 +136,9 @@ def test_pause_asks_before_it_replaces_that_of_a_colleague(page, served):
     assert pause_of(served)["Reason"] == "mine"
 
 
-@pytest.mark.parametrize(("target", "path"), [("/queues/report", "/report")])
+@pytest.mark.parametrize(
+    ("target", "path"), [("/queues/report", "/report"), ("/queues/report", ""), ("/pools/all", "")]
+)
 def test_resume_asks_before_it_ends_a_newer_pause(page, served, target, path):
     post(served, f"{target}/pause", {"Reason": "old"})
 

@@ -330,7 +330,7 @@ def test_plain_run_names_the_owed_time_until_it_is_dismissed(service, command):
         return [each for each in service.client.attention() if (each.job, each.kind) == ("owing", "RunFailed")]
 
     assert failures()
-    assert command("dismiss owing").out == "the missing work of owing is dismissed: 1 item\n"
+    assert command("dismiss owing").out == "the missing work of owing is dismissed: 2 items\n"
     assert (failures(), command(f"schedule run {schedule}").err) == ([], "")
     assert "queue owing: Dismissed by " in command("changes owing").out
     assert "did you mean 'owing'?" in command("dismiss owng", 1).err

@@ -24,7 +24,7 @@ from slimjobs.projections.history.rows import NO_RUN
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
 from slimjobs.projections.work.missing import Item
 
-MAX_SINGLE_DISMISSALS: Final = 250
+MAX_SINGLE_DISMISSALS: Final = 100
 """Each takes a commit, so one request dismisses only so many items one by one."""
 
 

@@ -70,7 +70,7 @@ export function shownSchedule(schedule, isOwn) {
     const text = [`It is now: ${inWords(present)}`, withInput(present), present.Paused ? ", paused." : "."];
     return { version: present.Version, text, isOwn: isOwn?.(present) };
   };
-  return { version: schedule.Version, isUnchecked: !schedule.Schedule, reread };
+  return { version: schedule.Version, reread };
 }
 
 /**

@@ -15,8 +15,7 @@ const bodyOf = ({ Reason, Until }) => ({
   Until: Until ? new Date(Until).getTime() : undefined,
 });
 
-const shownOf = (restriction) =>
-  restriction === undefined ? { isUnchecked: true } : { version: restriction ? restriction.Version : "none" };
+const shownOf = (restriction) => ({ version: restriction ? restriction.Version : "none" });
 
 function openPauseOf(path, subject, action, pause) {
   const submit = async (values, query) => {

@@ -174,8 +174,8 @@ function gapsOf({ headers }) {
 }
 
 /** One page of a list from the history, the cursor of the next if there is one, and the gaps in the history. */
-export async function getPage(path, query) {
-  const response = await read(path, query);
+export async function getPage(path, query, signal) {
+  const response = await read(path, query, signal);
   const next = response.headers.get("Link")?.match(/[?&]continue=([^&>]+)/)?.[1];
   return { items: await bodyOf(response), next: next && decodeURIComponent(next), gaps: gapsOf(response) };
 }
@@ -199,7 +199,7 @@ function explainOlderNode(error) {
 
 /** `getJson` and `getPage` for a route or a parameter that older nodes lack. */
 export const getNewJson = (path, query) => getJson(path, query).catch(explainOlderNode);
-export const getNewPage = (path, query) => getPage(path, query).catch(explainOlderNode);
+export const getNewPage = (path, query, signal) => getPage(path, query, signal).catch(explainOlderNode);
 
 /** Asks for a list or a dry run with its `Version`. An older node gives it without one. */
 export const withVersion = (ask, query) =>

@@ -6,10 +6,14 @@ import { ApiError, getNewPage } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, number } from "../lib/format.js";
 import { redraw } from "../lib/service.js";
+import { timeoutSignal } from "../lib/timeout.js";
 import { queryString, runUrl } from "../lib/urls.js";
 import { button, buttons, jobLink, notice, table } from "./widgets.js";
 
 const LINES_PER_PAGE = 200;
+
+/** A node waits half as long for a runner that hangs, and then goes on with the other runs. */
+const STEP_TIMEOUT_MS = 60_000;
 
 /** @type {Record<string, string>} Why a run was not searched completely, by its key in `Runs`. */
 const REASONS = {
@@ -75,7 +79,7 @@ export class RunsOutputSearch {
     this.#isLoading = true;
     const query = { ...this.#filter, grep: this.#text, ignoreCase: true, continue: this.#cursor };
     try {
-      const page = await getNewPage("logs", query);
+      const page = await getNewPage("logs", query, timeoutSignal(STEP_TIMEOUT_MS));
       this.gaps = page.gaps;
       this.#add(page.items);
     } catch (error) {

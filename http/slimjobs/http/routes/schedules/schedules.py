@@ -95,6 +95,7 @@ OWNER: Final[Parameter[str]] = Parameter(
 )
 
 _WHO_MAY: Final = "External callers may do this only with a schedule that an external caller has added."
+_QUEUED_RUNS: Final = "Runs that are queued still start. `GET /runs?schedule=ID&status=Queued` lists them."
 
 group: Final = RouteGroup("schedules", right=Right.OPERATE)
 
@@ -218,7 +219,7 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
     ResponseSpec(204, "The schedule was removed."),
     refusals=(*WRITE, UnknownSchedule, DeclaredElsewhere, NotPossible, Changed),
     parameters=(JOB, SCHEDULE, IF_VERSION),
-    description=_WHO_MAY,
+    description=f"{_QUEUED_RUNS} {_WHO_MAY}",
 )
 async def remove(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
@@ -239,7 +240,7 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
     json_spec(200, "The schedule is paused and skips its runs.", PausedJson(examples.ID, True)),
     refusals=(*WRITE, UnknownSchedule, NotPossible, Changed),
     parameters=(JOB, SCHEDULE, IF_VERSION),
-    description=_WHO_MAY,
+    description=f"{_QUEUED_RUNS} {_WHO_MAY}",
 )
 async def pause(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _set_paused(api, context, arguments, paused=True)

@@ -63,6 +63,9 @@ class RetryCount(RunCount):
     skipped_duplicate: int
     """Failures of the same work as one that was taken."""
 
+    items: int = 0
+    """The items that the retried groups repeat, including cancelled ones."""
+
     def __new__(
         cls,
         count: int,

@@ -166,6 +166,21 @@ async def test_retry_repeats_each_failed_item_once(client, end, target):
     assert (await client.post("/runs/retry?job=album")).json["Count"] == 0
 
 
+async def test_bulk_retry_names_the_items_and_leaves_out_no_cancelled_one_of_its_groups(client, end):
+    group = await trigger(client, "album", items(3))
+    good, bad, stopped = await listed(client, group)
+    await client.post(f"/runs/{stopped}/cancel")
+    await end(good)
+    await end(bad, 1)
+    await in_status(client, group, "Failed")
+    alone = await client.post(f"/runs/retry?id={stopped}&skipCancelled=true")
+    assert alone.json == {"Count": 0, "SkippedRetried": 0, "SkippedCancelled": 1}
+    expected = {"Count": 1, "SkippedRetried": 0, "SkippedCancelled": 0, "Items": 2, "FirstItems": [bad, stopped]}
+    target = f"/runs/retry?id={group},{bad},{stopped}&skipCancelled=true"
+    assert (await client.post(f"{target}&dryRun=true")).json == expected
+    assert (await client.post(target)).json == expected
+
+
 async def test_retry_is_refused_if_the_history_lacks_an_item(client, tmp_path):
     group = await trigger(client, "album", items(2))
     await client.post(f"/runs/{group}/cancel")

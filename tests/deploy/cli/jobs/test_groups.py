@@ -39,6 +39,15 @@ def command(served, monkeypatch, capfd, tmp_path):
 
 
 @pytest.mark.slow
+def test_retry_by_filter_counts_the_items_of_groups(command):
+    Path("items").write_text("one\nbad\nbad\n")
+    command("run --items items --param SIZE=77 --wait album", code=1)
+    retry = "retry --failed --param SIZE=77 --dry-run album"
+    assert command(retry).out == "1 run would be retried, with 2 failed or cancelled items of groups\n"
+    assert json.loads(command(f"{retry} --json").out)["Items"] == 2
+
+
+@pytest.mark.slow
 def test_failed_items_are_listed_with_commands_that_work(served, command):
     Path("items").write_text("one\nbad\nthree\n")
     out, err = command("run --items items --param SIZE=9 --wait album", code=1)

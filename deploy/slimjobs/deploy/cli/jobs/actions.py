@@ -292,7 +292,7 @@ def _act_on_all(
     if as_json:
         click.echo(json.dumps(_count_json(count)))
     else:
-        click.echo(f"{counted(count)} {'would be ' if dry_run else ''}{PAST_TENSE[verb]}")
+        click.echo(f"{counted(count)} {'would be ' if dry_run else ''}{PAST_TENSE[verb]}{_with_items(count)}")
         _report_skipped(client, count, where)
 
 
@@ -317,10 +317,18 @@ def _check_names(client: Client, where: HistoryFilter) -> None:
         print_warning(note)
 
 
+def _with_items(count: int) -> str:
+    """A group counts as one run, but may repeat thousands."""
+    items = count.items if isinstance(count, RetryCount) else 0
+    return f", with {counted(items, 'failed or cancelled item')} of groups" if items else ""
+
+
 def _count_json(count: int) -> dict[str, int]:
     if not isinstance(count, RetryCount):
         return {"Count": count}
     always = {"Count": count, "SkippedRetried": 0, "SkippedCancelled": 0}
+    if count.items:
+        always["Items"] = count.items
     return always | {key: getattr(count, name) for key, name in SKIPPED_COUNTS.items() if getattr(count, name)}
 
 
@@ -328,7 +336,7 @@ def _report_skipped(client: Client, count: int, where: HistoryFilter) -> None:
     if not isinstance(count, RetryCount):
         return
     counts = _count_json(count)
-    parts = counts.keys() - {"Count", "SkippedRetried", "SkippedCancelled"}
+    parts = counts.keys() - {"Count", "Items", "SkippedRetried", "SkippedCancelled"}
     counts["SkippedRetried"] -= sum(counts[key] for key in parts)
     for key, (noun, reason) in _LEFT_OUT.items():
         if counts.get(key):
@@ -347,12 +355,12 @@ def _confirm_and_act(client: Client, verb: str, act: Callable[..., int], where: 
         if not count:
             _check_names(client, where)
         _report_skipped(client, count, where)
-        raise needs_yes(f"{counted(count)} would be {PAST_TENSE[verb]}")
+        raise needs_yes(f"{counted(count)} would be {PAST_TENSE[verb]}{_with_items(count)}")
     if not count:
         return count  # with the numbers of the runs that were left out
     if filters is None:
         return 0
-    confirm(f"{verb.capitalize()} {counted(count)}?")
+    confirm(f"{verb.capitalize()} {counted(count)}{_with_items(count)}?")
     return act(**filters)
 
 

@@ -37,6 +37,7 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
     The later counts are parts of it, and absent if they are 0. The rest of it has a retry,
     a make-up or a replacement. `SkippedDone`, `SkippedUnderWay`: another run has done the work, or is doing it.
     `SkippedUnknown`: it may have run. `SkippedDuplicate`: another retry does its work, or starts it as a follow-up.
+    `Items` is the number of items that the retried groups repeat. `FirstItems` has the ids of up to ten of them.
 
     With `withVersion`, a dry run has the `Version` for `ifVersion`.
     """
@@ -50,6 +51,8 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
     skipped_dismissed: int | msgspec.UnsetType = msgspec.UNSET
     skipped_unknown: int | msgspec.UnsetType = msgspec.UNSET
     skipped_duplicate: int | msgspec.UnsetType = msgspec.UNSET
+    items: int | msgspec.UnsetType = msgspec.UNSET
+    first_items: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     version: str | msgspec.UnsetType = msgspec.UNSET
 
 

@@ -11,6 +11,7 @@ from array import array
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
+from itertools import islice
 from typing import Final, NamedTuple
 
 import msgspec
@@ -24,12 +25,13 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.runs.retries import (
     ENDED,
+    ItemsToRetry,
 )
 from slimjobs.core.node.history.api import HistoryQueries, HistoryTooLarge, too_many_bytes
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.levels import encode
-from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import CANCELLED, RunId
+from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.eventlog.events.runs import CANCELLED, RunId, run_id_text
 from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot
@@ -62,6 +64,7 @@ from slimjobs.http.routes.runs.retry_requests import (
     INCLUDE_UNKNOWN,
     MAX_SELECTIONS,
     explained,
+    failed_items,
     replay_or_refuse,
     send_retry,
     with_members,
@@ -77,8 +80,10 @@ lazy from slimjobs.core.decide.runs.retry_check import RetryIntent, check_retry
 lazy from slimjobs.http.routes.runs.retry_objections import find_objections
 
 PAGE_RUNS: Final = 1000
+MAX_NAMED_ITEMS: Final = 10
 
 INCLUDE_RETRIED: Final = switch("includeRetried", "Repeat the work on purpose: leave out only cancelled runs.")
+SKIP_CANCELLED: Final = switch("skipCancelled", "Leave out cancelled runs even if `id` names them.")
 
 _COUNTED_APART: Final = (
     ObjectionKind.DONE,
@@ -100,6 +105,7 @@ class _Selection(NamedTuple):
     listings: dict[RunId, Listing]
     left_out: Counter[ObjectionKind]
     """Besides those that the history has counted."""
+    items: dict[RunId, ItemsToRetry]
 
     @property
     def skipped(self) -> tuple[int, ...]:
@@ -108,9 +114,13 @@ class _Selection(NamedTuple):
         parts = (self.left_out[kind] for kind in _COUNTED_APART)
         return counts.retried + self.left_out.total(), counts.cancelled, *parts
 
-    @property
-    def counts(self) -> CountJson:
-        return _counts(len(self.found.value.sources), self.skipped)
+    def counts(self, viewer: Rights) -> CountJson:
+        counts = _counts(len(self.found.value.sources), self.skipped)
+        items = [item for of_group in self.items.values() for item in of_group.requests]
+        if not items:
+            return counts
+        visible = (run_id_text(item.retry_of) for item in items if item.retry_of and viewer.covers(item.job))
+        return msgspec.structs.replace(counts, items=len(items), first_items=tuple(islice(visible, MAX_NAMED_ITEMS)))
 
 
 def _counts(retried: int, skipped: tuple[int, ...]) -> CountJson:
@@ -130,7 +140,7 @@ def _counts(retried: int, skipped: tuple[int, ...]) -> CountJson:
         ("Idempotent-Replayed", *START_HEADERS),
     ),
     refusals=(*ENQUEUE, errors.Changed, 503),
-    parameters=(*RUN_FILTERS, INCLUDE_RETRIED, INCLUDE_UNKNOWN, DRY_RUN, WITH_VERSION, IF_SEEN, KEY),
+    parameters=(*RUN_FILTERS, INCLUDE_RETRIED, INCLUDE_UNKNOWN, SKIP_CANCELLED, DRY_RUN, WITH_VERSION, IF_SEEN, KEY),
     description=f"{FILTERED} {MIXED_GROUPS} It takes only failures, unless `status`, `day` or `id` is given. "
     "It leaves out those that `POST /runs/{id}/retry` would refuse, and starts one run for several failures of the "
     "same work. It leaves out a follow-up that the retry of its parent will start. "
@@ -149,14 +159,14 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     )
     skips = views.RetrySkips(
         retried=not include_retried,
-        cancelled=requested.reason != CANCELLED and not requested.ids,
+        cancelled=requested.reason != CANCELLED and (arguments[SKIP_CANCELLED] or not requested.ids),
         by_group=True,
         done_items=not include_retried,
         # A retry has the day of its original. Without this, each repetition of a day would double its runs.
         repeated_successes=requested.day is not None and not include_retried,
     )
     # A switch enters the digest only if it is set, so other keys keep their digest of release 0.2.0.dev0.
-    switches = [each.name for each in (INCLUDE_RETRIED, INCLUDE_UNKNOWN) if arguments[each]]
+    switches = [each.name for each in (INCLUDE_RETRIED, INCLUDE_UNKNOWN, SKIP_CANCELLED) if arguments[each]]
     content = (_for_digest(requested), *switches) if switches else _for_digest(requested)
     key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, content)
     async with acquire_slot(api.long_batches[True], QUEUE_TIMEOUT_SECONDS) as acquired:
@@ -168,7 +178,7 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
         select = partial(_select, api, context, bounded, skips, intent, arguments[IF_SEEN])
         if arguments[DRY_RUN]:
             selection = await select()
-            counts = dry_run_json(selection.counts, arguments, at)
+            counts = dry_run_json(selection.counts(context.rights), arguments, at)
             return json_response(200, counts, selection.found.index, start_headers(selection.found.start))
         reply, counts, start = await _select_and_retry(api, context, select, skips, intent, key)
         for _ in range(MAX_SELECTIONS - 1):
@@ -224,13 +234,15 @@ async def _select_and_retry(
     try:
         selection = await select()
         found = selection.found
-        counts = selection.counts
+        counts = selection.counts(context.rights)
         if key is not None:
             skipped = selection.skipped if api.service.event_level >= ONCE_LEVEL else selection.skipped[:2]
             key = msgspec.structs.replace(key, skipped=skipped)
         elif not found.value.sources:
             return Reply(Index(found.index), RunsAccepted(())), counts, found.start
-        reply = await send_retry(api, context, found, skips, key, selection.listings, own_time=intent.own_time)
+        reply = await send_retry(
+            api, context, found, skips, key, selection.listings, own_time=intent.own_time, items=selection.items
+        )
         return reply, counts, found.start
     except HistoryTooLarge as error:
         if key is None:
@@ -251,7 +263,7 @@ async def _select(
     matches = await _read_matches(api, context, requested, skips)
     sources: list[views.RetrySource] = []
     found = views.HistoryResult(views.RetrySelection(sources, matches.value.counts), matches.start, matches.index)
-    selection = _Selection(found, {}, Counter())
+    selection = _Selection(found, {}, Counter(), {})
     max_bytes = api.settings.max_batch_bytes
     works: set[bytes] = set()
     size = 0
@@ -277,6 +289,7 @@ async def _select(
     sources.reverse()
     await _leave_out_repeated(api, context, selection, skips)
     check_count(seen, len(sources))
+    selection.items.update(await failed_items(api, context, sources, skips))
     return selection
 
 

@@ -39,11 +39,16 @@ async def send_retry(
     *,
     leaves_room: bool = False,
     own_time: bool = False,
+    items: Mapping[RunId, ItemsToRetry] | None = None,
 ) -> Reply:
-    """Retry the runs that were found. After `SELECTION_OUTDATED`, select again. Raises `HistoryError`."""
+    """Retry the runs that were found. After `SELECTION_OUTDATED`, select again. Raises `HistoryError`.
+
+    `items` are their `failed_items`, if the caller has read those already.
+    """
     sources = found.value.sources
-    groups = [each for each in sources if each.is_group]
-    items = await _failed_items(api, context, groups, skips) if groups else {}
+    has_groups = any(each.is_group for each in sources)
+    if items is None:
+        items = await failed_items(api, context, sources, skips)
     trigger = retry_trigger(
         sources, items, api.service.new_run_ids(len(sources)), context.rights, listings, in_bulk=skips.by_group
     )
@@ -54,7 +59,7 @@ async def send_retry(
             each if source.is_item else _for_own_time(each) for source, each in zip(sources, trigger.runs, strict=True)
         )
         trigger = msgspec.structs.replace(trigger, runs=tuple(runs))
-    selected_at = found.index if (skips.retried and sources) or (skips.done_items and groups) else None
+    selected_at = found.index if (skips.retried and sources) or (skips.done_items and has_groups) else None
     trigger = msgspec.structs.replace(trigger, key=key, selected_at=selected_at, leaves_room=leaves_room)
     refusal = refuse_removed_job(api, sources)
     return await (api.command(trigger, context) if refusal is None else _send_refused(api, context, trigger, refusal))
@@ -113,9 +118,13 @@ def with_members(refused: HttpResponse, members: Mapping[str, str]) -> HttpRespo
     return msgspec.structs.replace(refused, body=json_body(document))
 
 
-async def _failed_items(
-    api: ApiContext, context: RequestContext, groups: Sequence[views.RetrySource], skips: views.RetrySkips
+async def failed_items(
+    api: ApiContext, context: RequestContext, sources: Sequence[views.RetrySource], skips: views.RetrySkips
 ) -> dict[RunId, ItemsToRetry]:
+    """The items that the groups among these runs repeat. Raises `HistoryError`."""
+    groups = [each for each in sources if each.is_group]
+    if not groups:
+        return {}
     count = sum(each.failed_items or 0 for each in groups)
     if count > MAX_ITEMS:
         raise HistoryTooLarge(

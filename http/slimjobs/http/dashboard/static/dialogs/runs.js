@@ -1,6 +1,6 @@
 // Cancelling and deleting one run or many, and retrying many.
 
-import { ApiError, create, dryRun, getJson, send, withVersion } from "../lib/api.js";
+import { ApiError, create, dryRun, send, withVersion } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { rememberUrl } from "../lib/urls.js";
@@ -8,6 +8,7 @@ import { searchWarning } from "../parts/search-warning.js";
 import { perform, toast } from "../parts/toasts.js";
 import { button, joined, runLink } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
+import { retriedItems } from "./retried-items.js";
 
 const ACTIONS = {
   retry: {
@@ -93,9 +94,6 @@ const leftOut = ({ SkippedCancelled: cancelled, ...counts }) => [
   cancelled > 0 && `Left out: ${wereCancelled(cancelled)}; search for the reason Cancelled to retry such runs. `,
 ];
 
-/** The service would retry cancelled runs that are named by id, so the page leaves them out of a selection itself. */
-const cancelledAmong = async (ids) => (await getJson("runs", { id: ids, reason: "Cancelled" })).map((run) => run.Id);
-
 /** For each cause in the errors of a refused retry: its runs, of which only the first are shown at once. */
 function refusedRuns(errors) {
   const ofRuns = errors.filter(({ pointer }) => pointer);
@@ -123,15 +121,12 @@ export const confirmMany = (action, filter, onDone, { listFilter, includeRetried
     const path = `runs/${action}`;
     const isStillHere = rememberUrl();
     const scope = filter.from && action !== "retry" ? `${applies} ${SPARED}` : applies;
-    const query = { ...filter, includeRetried };
     const skipsCancelled = action === "retry" && filter.id && listFilter.reason !== "Cancelled";
-    const cancelled = skipsCancelled ? await cancelledAmong(filter.id) : [];
-    query.id &&= query.id.split(",").filter((id) => !cancelled.includes(id)).join();
+    const query = { ...filter, includeRetried, skipCancelled: skipsCancelled ? true : null };
     const tryOut = (all) => dryRun(path, { query: { ...all, dryRun: true } });
-    // A request with an empty `id` would select by the other filters alone.
-    const preview = query.id === "" ? { Count: 0 } : await withVersion(tryOut, query);
-    const leftOutOf = (counts) => leftOut({ ...counts, SkippedCancelled: counts.SkippedCancelled || cancelled.length });
-    const remarks = leftOutOf(preview);
+    const preview = await withVersion(tryOut, query);
+    const remarks = leftOut(preview);
+    const items = await retriedItems(preview);
     if (!isStillHere()) return;
     const include = (_, element) => {
       element.closest("dialog, .toast").remove();
@@ -154,7 +149,7 @@ export const confirmMany = (action, filter, onDone, { listFilter, includeRetried
       const sent = action === "retry" ? create(path, options).catch(listRefusals) : send("POST", path, options);
       const result = await sent;
       onDone();
-      return [result.remark, `${done} ${count(result.Count, "run")}. `, leftOutOf(result)];
+      return [result.remark, `${done} ${count(result.Count, "run")}. `, leftOut(result)];
     };
     const question = `${verb} ${count(preview.Count, "run")}`;
     const isPartial = !filter.id || preview.Count < filter.id.split(",").length;
@@ -162,6 +157,7 @@ export const confirmMany = (action, filter, onDone, { listFilter, includeRetried
       { title: `${question}?`, action: question, submit, isDestructive: action !== "retry", shown },
       searchWarning(listFilter.q),
       h("p", null, effect),
+      items,
       remarks.filter(Boolean).map((remark) => h("p", null, remark)),
       offer && h("p", null, offer),
       isPartial && h("p", { class: "quiet" }, scope),

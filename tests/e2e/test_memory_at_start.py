@@ -9,7 +9,7 @@ from tests.support.nodes import node
 JOBS = {"export": {"Command": ["true"], "DependsOn": ["absent"]}}
 SETTINGS = {"SlimFaas__MaxQueuedBytes": "100Mi"}
 RUNS, ARGUMENT = 800, "x" * 50_000  # 38 MiB
-LACKS_MEMORY = "this node lacks the memory to load its runs and schedules"
+LACKS_MEMORY = "this node lacks the memory to load its jobs, runs and schedules"
 
 pytestmark = pytest.mark.real_start
 

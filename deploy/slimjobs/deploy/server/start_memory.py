@@ -55,7 +55,7 @@ def _watch(limit: int, allowed: int, done: threading.Event) -> None:
             trim_heap()
         if anonymous_bytes() > allowed:
             _log.error(
-                "this node lacks the memory to load its runs and schedules; no data is lost. Raise the memory limit "
+                "this node lacks the memory to load its jobs, runs and schedules; no data is lost. Raise the limit "
                 "of its container or service",
                 limit_mib=limit >> 20,
             )

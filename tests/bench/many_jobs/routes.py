@@ -17,6 +17,7 @@ QUERIES = {
     "GET /jobs/at": f"time={YESTERDAY}",
     "GET /jobs/overview": f"from={START_MS - DAY}&to={START_MS + DAY // 4}",
     "GET /stats": f"from={START_MS - DAY}&step=1h",
+    "GET /logs": "grep=deadlock",
     "GET /events": "from=0&limit=100",
     "GET /log/records": "from=1",
     "GET /log/snapshot": "from=1",

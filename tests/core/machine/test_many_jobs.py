@@ -110,3 +110,14 @@ def longest_turn_before_a_checkpoint(size):
 def test_search_for_late_work_before_a_checkpoint_takes_several_turns():
     growth = longest_turn_before_a_checkpoint(400) - longest_turn_before_a_checkpoint(200)
     assert growth / 200 < 30
+
+
+def lines_of_new_schedules(size):
+    """Each has other times, whose first instant takes a search."""
+    scene = Scene(jobs=many_jobs(size))
+    schedules = {job: [plan(f"{number % 60} {1 + number // 60} * * *")] for number, job in enumerate(scene.jobs)}
+    return lines_of(partial(scene.declare, schedules))
+
+
+def test_configuration_with_new_schedules_grows_no_faster_than_they_do():
+    assert lines_of_new_schedules(600) < 1.05 * 10 * lines_of_new_schedules(60)

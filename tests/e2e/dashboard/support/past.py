@@ -73,7 +73,7 @@ def made_up_past(directory, configuration, began_ms):
     """Found a node with this configuration at that time. What the block adds to the `Past` is appended to its log."""
     (directory / "tokens").write_text(f"on-call:{TOKEN}\ndeployer:{TRIGGER_TOKEN} trigger\n")
     with node_at(directory, configuration, began_ms) as founder:
-        founder.ready().stop()
+        founder.ready(900).stop()
     storage = Storage.open(DirectoryOnDisk(directory / "data"), secrets.token_hex(16))
     try:
         state = restore(storage.snapshot_frames())

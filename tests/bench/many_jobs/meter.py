@@ -33,6 +33,7 @@ class Cost:
     longest_step_ms: float = 0
     client_ms: float = 0
     """Of the command or the page."""
+    was_overloaded: bool = False
 
 
 class Meter:

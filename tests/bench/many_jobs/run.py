@@ -52,7 +52,8 @@ def route_costs(site):
         method, target, body = requests.prepare(name)
         with site.meter.measure() as cost:
             response = site.node.request(method, target, body)
-        assert response.status < 400 or name in REFUSED, (name, response)
+        cost.was_overloaded = response.is_retryable
+        assert response.status < 400 or cost.was_overloaded or name in REFUSED, (name, response)
         yield name, cost
 
 
@@ -118,6 +119,8 @@ def _cell(cost):
 
 def _missed_aims(by_size):
     *_, (size, cost) = by_size.items()
+    if cost.was_overloaded:
+        yield "NOT ANSWERED in time"
     if cost.longest_step_ms > MAX_STEP_MS:
         yield f"a step over {MAX_STEP_MS} ms"
     for smaller, other in by_size.items():

@@ -11,6 +11,7 @@ outside world is returned as values. So the simulator runs the same logic as a r
 - `text_encoding`: the encodings of files and request bodies
 - `failure_words`, `error_lines`: say why a run failed, and find the error in its output
 - `visible_text`: spells out invisible characters in error messages
+- `versions`: the digests that conditional requests name
 - `decide/`: turns the state and a command into events or a refusal
 - `supervisor/`: compares desired and observed objects, and plans effects
 - `machine/`: joins these with Raft into one state machine, a whole node without I/O

@@ -29,6 +29,10 @@ def through_line_end(chunk: bytes) -> int | None:
     return None if found is None else found.end()
 
 
+def _casefold(text: bytes) -> bytes:
+    return text.decode(errors="surrogateescape").casefold().encode(errors="surrogateescape")
+
+
 class LineSearch:
     """The search of one output. With `skips_line`, the output begins within a line that was searched before."""
 
@@ -82,9 +86,11 @@ class LineSearch:
     def _folded(self, text: bytes) -> bytes:
         if not self._ignore_case:
             return text
-        if text.isascii():
-            return text.lower()
-        return text.decode(errors="surrogateescape").casefold().encode(errors="surrogateescape")
+        lowered = text.lower()
+        if lowered.isascii():
+            return lowered
+        # Unicode's folding is far slower, and most lines of a log do not need it.
+        return b"".join([line if line.isascii() else _casefold(line) for line in lowered.splitlines(keepends=True)])
 
     def _shown(self, line: bytes) -> str:
         if len(line) <= MAX_SHOWN_BYTES:

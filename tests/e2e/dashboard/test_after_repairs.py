@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 
 from slimjobs.testing import Simulation
 from tests.e2e.dashboard.support.axe import overflowing, violations
-from tests.e2e.dashboard.support.browser import NARROW, WIDE, card, keep_signed_in, row
+from tests.e2e.dashboard.support.browser import NARROW, WIDE, card, confirm, keep_signed_in, press, row
 from tests.e2e.dashboard.support.outage import START, ZONE, visit_at_its_time
 
 ONCE = {"Command": ["work"], "BackoffLimit": 0}
@@ -76,6 +76,30 @@ def test_one_make_up_of_four_does_not_cover_the_other_three(page, service):
     expect(marks).to_have_class("good")
 
 
+def test_repaired_outage_says_so_and_needs_no_attention(page, service):
+    miss_two_at_night(service, "acme", "birch")
+    make_up(page, service, "acme")
+    visit_at_its_time(page, service)
+    lines = card(page, "Needs attention").get_by_role("listitem")
+    expect(lines.first).to_contain_text("The service was down")
+    assert "has since been" not in page.locator("main").inner_text()
+
+    make_up(page, service, "birch")
+    visit_at_its_time(page, service)
+    assert card(page, "Needs attention").count() == 0
+    expect(page.locator(".page-header")).to_contain_text("Nothing needs attention")
+    notice = page.locator(".notice.neutral", has_text="The service was down")
+    expect(notice).to_contain_text("report (2). That work has since been done or given up.")
+
+    service.job("backup", exit_codes=[1])
+    service.client.trigger("backup")
+    service.advance(timedelta(minutes=1))
+    visit_at_its_time(page, service)
+    expect(lines).to_contain_text(["backup"])
+    assert lines.first.bounding_box()["y"] < notice.bounding_box()["y"]
+    assert_accessible(page)
+
+
 @pytest.mark.parametrize("viewer", TOKENS)
 @pytest.mark.usefixtures("failing_requests")
 def test_events_reach_past_the_records_that_they_hide(page, service, viewer):
@@ -112,6 +136,50 @@ def test_events_begin_at_the_oldest_record_that_the_node_has(page, service):
     page.route("**/events?*", without_older)
     visit_at_its_time(page, service, "#events")
     assert card(page, "Latest events").locator("a.job").all_inner_texts() == ["backup"]
+
+
+def test_page_of_a_schedule_has_its_dismissal_with_the_reason(page, service):
+    miss_two_at_night(service, "acme", "birch")
+    visit_at_its_time(page, service, "#/report/schedules/acme")
+    press(card(page, "Missing work"), "Dismiss all")
+    page.get_by_label("Reason").fill("<b>TICKET-7</b>")
+    confirm(page, "Dismiss")
+    visit_at_its_time(page, service, "#/report/schedules/acme")
+    assert "Reason <b>TICKET-7</b>" in card(page, "Changes").inner_text()
+    assert_accessible(page)
+    visit_at_its_time(page, service, "#/report/schedules/birch")
+    expect(card(page, "Changes").locator("td[data-label=Change]")).to_have_text(["Schedule added"])
+
+
+def test_dismissal_of_one_time_names_its_schedule_and_its_time(page):
+    with simulated(page, {"Configurations": {"report": REPORT | {"CatchUpSeconds": 3600}}}) as service:
+        miss_two_at_night(service, "acme")
+        visit_at_its_time(page, service, "#/report/schedules/acme")
+        card(page, "Missing work").get_by_role("row").get_by_role("button", name="Dismiss").click()
+        page.get_by_label("Reason").fill("sent by hand")
+        confirm(page, "Dismiss")
+        visit_at_its_time(page, service, "#changes")
+        dismissal = row(page, "sent by hand")
+        assert dismissal.locator("td[data-label=Of]").inner_text() == "report / acme"
+        expect(dismissal.locator("td[data-label=Change]")).to_have_text("Scheduled time dismissed")
+        expect(dismissal.get_by_role("listitem")).to_have_text(
+            ["Reason sent by hand", "Due Mon 2030-01-07 02:00:00 UTC+1"]
+        )
+        assert_accessible(page)
+
+
+def test_role_read_sees_changes_of_shown_parameters_and_the_names_of_hidden_ones(page, service):
+    for customer, password in (("Acme Ltd", "first-secret"), ("Acme plc", "second-secret")):
+        service.client.set_schedule(
+            "report", "acme", "0 2 * * *", parameters={"CUSTOMER": customer, "PASSWORD": password}
+        )
+    keep_signed_in(page, service.tokens["support"])
+    visit_at_its_time(page, service, "#changes")
+    changed = row(page, "Schedule changed")
+    assert "Parameters.CUSTOMER Acme Ltd → Acme plc" in changed.inner_text()
+    expect(changed).to_contain_text("Hidden, and may have changed: Parameters.PASSWORD")
+    assert "secret" not in page.content()
+    assert_accessible(page)
 
 
 def test_missing_work_of_an_absent_job_is_in_a_row_with_its_name(page):

@@ -14,7 +14,7 @@ import msgspec
 
 from slimjobs.core.node.event_feed.cursor import Cursor
 from slimjobs.core.node.event_feed.rendering import render_event
-from slimjobs.core.node.history.differences import changed_fields
+from slimjobs.core.node.history.differences import changed_fields, hidden_fields
 from slimjobs.core.redaction import redacted
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
@@ -292,7 +292,8 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A change of a definition, a schedule, a member or the cluster. `Partial`: the previous values are unknown.
 
     A removed schedule has `Successor`: the id that an edit has given it, or null. It is absent if that is unknown.
-    For a schedule, `Name` is its id, and roles get its `Alias`.
+    For a schedule, `Name` is its id, and roles get its `Alias`, also in its dismissals.
+    `Hidden` names the parameters and variables whose values the caller may not see. They may have changed or not.
     """
 
     index: int
@@ -306,6 +307,7 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
     partial: bool
     successor: str | msgspec.UnsetType | None = msgspec.UNSET
     alias: str | msgspec.UnsetType = msgspec.UNSET
+    hidden: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
 
 
 class SkipJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -500,8 +502,8 @@ def _percentiles_json(counts: Mapping[int, int]) -> PercentilesJson | None:
     return PercentilesJson(*percentiles(counts, (50, 90, 99, 100))) if counts else None
 
 
-def change_json(row: StoredChange, viewer: Rights, alias: str = "") -> ChangeJson:
-    """One change, with the fields that differ."""
+def change_json(row: StoredChange, viewer: Rights, alias: str = "", shown: Collection[str] = ()) -> ChangeJson:
+    """One change, with the fields that differ. Every role may see the values of the `shown` parameters."""
     return ChangeJson(
         index=row.seq >> POSITION_BITS,
         at=row.at,
@@ -510,10 +512,11 @@ def change_json(row: StoredChange, viewer: Rights, alias: str = "") -> ChangeJso
         job=row.job,
         action=row.action,
         caller=_caller_json(row.actor, row.cause) if viewer.is_admin else None,
-        fields=[FieldChangeJson(*each) for each in changed_fields(row, viewer=viewer)],
+        fields=[FieldChangeJson(*each) for each in changed_fields(row, viewer, shown)],
         partial=row.partial,
         successor=_successor_json(row),
-        alias=alias if alias and row.kind is views.ChangeTopic.SCHEDULE else msgspec.UNSET,
+        alias=alias or msgspec.UNSET,
+        hidden=hidden_fields(row, viewer, shown) or msgspec.UNSET,
     )
 
 

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing.run_text import actor_text
 from slimjobs.deploy.cli.printing.tables import compared_value, local_time, truncate
+
+_TIME_FIELDS: Final = ("Until", "Instant", "NoSuccessSince", "OverdueSince")
 
 
 def is_drop_by_age(change: Row) -> bool:
@@ -17,6 +21,8 @@ def change_lines(change: Row) -> list[str]:
     name = change["Name"]
     if change["Kind"] == "Schedule":
         name = f"{change['Job']}/{change.get('Alias', name)}"
+    elif "Alias" in change:
+        name = f"{change['Job']}/{change['Alias']}"
     by = f" by {actor}" if (actor := actor_text(change)) else ""
     changed = " ".join(filter(None, (change["Kind"].lower(), name)))
     lines = [f"{local_time(change['At'], dated=True)}  {changed}: {change['Action']}{by}"]
@@ -29,10 +35,13 @@ def change_lines(change: Row) -> list[str]:
         else:
             values = f"{'(unknown)' if change['Partial'] else before} -> {after}"
         lines.append(f"  {field['Field']}: {values}")
+    if "Hidden" in change:
+        note = "hidden, and may have changed" if change["Action"] == "Changed" else "hidden"
+        lines.append(f"  {note}: {truncate(', '.join(change['Hidden']))}")
     return lines
 
 
 def _value_text(change: Row, field: str, value: object) -> str:
-    if change["Kind"] in ("Queue", "Pool") and field == "Until" and isinstance(value, int) and value >= 0:
+    if change["Kind"] in ("Queue", "Pool") and field in _TIME_FIELDS and isinstance(value, int) and value >= 0:
         return local_time(value, dated=True)
     return compared_value(value)

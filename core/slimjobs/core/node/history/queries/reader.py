@@ -43,6 +43,7 @@ lazy from slimjobs.core.node.history.queries import (
     last_runs,
     retries,
     schedule_changes,
+    shown_parameters,
     skips,
     work_status,
 )
@@ -626,12 +627,19 @@ class HistoryReader:
         if where.caller is not None:
             history_conditions.add_caller(conditions, self._scope, where.caller)
         if where.schedule is not None:
-            schedule_changes.add_schedule(conditions, self.tables, where.schedule)
+            schedule_changes.add_schedule(conditions, self.tables, viewer, where.schedule)
         # As fields, a change takes several times the memory of its row.
         seqs, has_more = self._page("SELECT seq, 4 * length(body) AS size FROM changes", conditions, limit)
         rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)
         aliases = schedule_changes.aliases_of(self.tables, rows) if viewer.has_role else {}
-        changes = [rendering.change_json(row, viewer, aliases.get(row.name, "")) for row in rows]
+        complete_from = self.progress.start.index
+        shown = {} if viewer.is_admin else shown_parameters.shown_in_changes(self.tables, rows, complete_from)
+        changes = [
+            rendering.change_json(
+                row, viewer, aliases.get(schedule_changes.schedule_of(row), ""), shown.get(row.seq, ())
+            )
+            for row in rows
+        ]
         return self._result(changes, seqs[-1] if has_more else None)
 
     @_query

@@ -2,19 +2,32 @@
 
 import { getNewJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { SECOND, count, fullTime } from "../lib/format.js";
+import { SECOND, count, fullTime, number } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
 import { may } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { changesUrl } from "../lib/urls.js";
 import { absence } from "./absence.js";
-import { callerName, card, jobLink, joined, link, loaded, quiet, scheduleLink, table, time } from "./widgets.js";
+import {
+  callerName,
+  card,
+  jobLink,
+  joined,
+  link,
+  loaded,
+  quiet,
+  runLink,
+  scheduleLink,
+  table,
+  time,
+} from "./widgets.js";
 
 const MAX_IN_CARD = 8;
 const MAX_OPEN_FIELDS = 3;
 const MAX_OPEN_CHARACTERS = 400;
 const VARIABLE_VALUE = /(^Environments|\.env)\..*\.value$/s;
-const TIME_FIELDS = ["Until", "NoSuccessSince", "OverdueSince"];
+const TIME_FIELDS = ["Until", "Due", "NoSuccessSince", "OverdueSince"];
+const MAX_NAMED_HIDDEN = 3;
 const SUMMARIES = {
   Overdue: "Job late",
   Recovered: "Job recovered",
@@ -40,7 +53,24 @@ export function fieldChange({ Field: field, From: before, To: after }) {
   return h("li", null, quiet(field), " ", values);
 }
 
-function fieldChanges({ Fields: fields }) {
+const namesSchedule = ({ Action: action }) => action === "ScheduleDismissed" || action === "RunDismissed";
+const valueOf = (change, field) => change.Fields.find((each) => each.Field === field)?.To;
+
+/** The column "Of" links to the schedule and the run of a dismissal, so their ids are left out here. */
+const fieldsOfDismissal = ({ Fields: fields }) =>
+  fields
+    .filter((each) => each.Field !== "Schedule" && each.Field !== "RunId")
+    .map((each) => (each.Field === "Instant" ? { ...each, Field: "Due" } : each));
+
+function hiddenNote({ Action: action, Hidden: hidden }) {
+  if (!hidden) return null;
+  const lead = action === "Changed" ? "Hidden, and may have changed" : "Hidden";
+  const further = hidden.length > MAX_NAMED_HIDDEN ? ` and ${number(hidden.length - MAX_NAMED_HIDDEN)} more` : "";
+  return h("div", { class: "quiet" }, `${lead}: ${hidden.slice(0, MAX_NAMED_HIDDEN).join(", ")}${further}`);
+}
+
+function fieldChanges(change) {
+  const fields = namesSchedule(change) ? fieldsOfDismissal(change) : change.Fields;
   if (!fields.length) return null;
   const list = h("ul", { class: "differences" }, fields.map(fieldChange));
   return fields.length > MAX_OPEN_FIELDS
@@ -48,13 +78,19 @@ function fieldChanges({ Fields: fields }) {
     : list;
 }
 
-const summary = ({ Kind: kind, Action: action }) =>
-  SUMMARIES[action] ?? `${kind} ${action.replaceAll(/(?<=.)[A-Z]/g, " $&").toLowerCase()}`;
+function summary(change) {
+  const { Kind: kind, Action: action } = change;
+  if (action === "ScheduleDismissed" && valueOf(change, "Instant")) return "Scheduled time dismissed";
+  return SUMMARIES[action] ?? `${kind} ${action.replaceAll(/(?<=.)[A-Z]/g, " $&").toLowerCase()}`;
+}
 
-function subject({ Kind: kind, Job: job, Name: name, Alias: alias }, within) {
-  const isOwn = within.schedule && [name, alias].includes(within.schedule); // an edit may have given it another id
-  const schedule = kind === "Schedule" && !isOwn && scheduleLink(job, name, alias);
-  return joined([!within.job && (job ? jobLink(job) : name), schedule], " / ");
+function subject(change, within) {
+  const { Kind: kind, Job: job, Name: name, Alias: alias } = change;
+  const id = kind === "Schedule" ? name : namesSchedule(change) && valueOf(change, "Schedule");
+  const isOwn = within.schedule && [id, alias].includes(within.schedule); // an edit may have given it another id
+  const schedule = id && !isOwn && scheduleLink(job, id, alias);
+  const run = change.Action === "RunDismissed" && runLink(job, valueOf(change, "RunId"));
+  return joined([!within.job && (job ? jobLink(job) : name), schedule, run], " / ");
 }
 
 /** `within` has the `job` and the `schedule` that the page is about, which the table does not repeat. */
@@ -64,7 +100,7 @@ export const changesTable = (changes, within = {}) =>
       { title: "Time", kind: "plain", cell: (change) => time(change.At) },
       { title: "Change", kind: "plain", cell: summary },
       { title: "Of", kind: "text plain", cell: (change) => subject(change, within) },
-      { title: "Fields", kind: "text plain wide", cell: fieldChanges },
+      { title: "Fields", kind: "text plain wide", cell: (change) => joined([fieldChanges(change), hiddenNote(change)]) },
       may("admin") && { title: "By", kind: "name", cell: (change) => callerName(change.Caller) },
     ],
     changes,

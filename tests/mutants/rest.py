@@ -21,7 +21,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-bulk-retry-takes-cancelled-runs",
         "http/routes/runs/retry_by_filter.py",
-        "cancelled=requested.reason != CANCELLED and not requested.ids,",
+        "cancelled=requested.reason != CANCELLED and (arguments[SKIP_CANCELLED] or not requested.ids),",
         "cancelled=False,",
         CALLERS,
     ),

@@ -452,6 +452,7 @@ class AttentionItem(JsonView):
     late = _number("Late")
     deadline = _time("DeadlineTimestamp")
     expected_end = _time("ExpectedEndTimestamp")
+    resolved = _Field("Resolved", bool)
 
     @property
     def is_fault(self) -> bool:

@@ -25,6 +25,7 @@ def test_outage_is_resolved_when_the_last_make_up_has_succeeded():
         sim.outage(3 * HOUR)
         sim.advance(6 * MINUTE)
         assert is_resolved(sim, "&jobs=poll")
+        assert [each.resolved for each in sim.client.attention(jobs="poll", outage=True)] == [True]
         for _ in range(2):
             assert not is_resolved(sim)
             call(sim, "POST", f"/job-schedules/dump/{dump}/run?for={ms(2 * HOUR)}")

@@ -58,6 +58,7 @@ class AttentionKind(StrEnum):
 @added(12, "late_count", "deadline", "late_schedules", "expected_end", optional=True)
 @added(12, "version", optional=True)
 @added(12, "is_resolved", optional=True)
+@added(12, "failed_runs", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -114,6 +115,8 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """That of its pause, limit or paused schedule, for callers with a role."""
     is_resolved: bool = False
     """For an outage: none of its work is missing any more."""
+    failed_runs: tuple[str, ...] = ()
+    """For missing work: the ids of the latest few failed runs that no schedule owes. Their input says for whom."""
 
     @property
     def is_fault(self) -> bool:

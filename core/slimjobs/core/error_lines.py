@@ -85,7 +85,7 @@ def error_summary(output: bytes) -> str:
     parts = [" ".join(lines[each].split()).removeprefix("| ") for each in find_error(lines)]
     share = MAX_SUMMARY_CHARACTERS // max(len(parts), 1)
     if sum(map(len, parts)) > MAX_SUMMARY_CHARACTERS:
-        parts = [each if len(each) <= share else f"{each[: share - 3]}..." for each in parts]
+        parts = [each if len(each) <= share else f"{each[:share]}…" for each in parts]
     return " [...] ".join(parts)
 
 
@@ -94,7 +94,8 @@ def error_excerpt(output: bytes, count: int, max_characters: int) -> str:
     lines = _plain_lines(output)
     end = "\n".join(lines)[-max_characters:].split("\n")[-count:]
     found = find_error(lines)[:count]
-    if all(lines[each] in end for each in found):
+    is_plain_end = found == [len(lines) - 1] and not _find_crash(lines)
+    if is_plain_end or all(lines[each] in end for each in found):
         return "\n".join(end)
     share = max_characters // len(found) - 1
     chosen = {each: lines[each][:share] for each in found}

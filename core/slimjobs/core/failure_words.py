@@ -1,6 +1,6 @@
 """Says why a run failed in the user's words: "exit 1", "timed out after 90 min", "out of memory".
 
-The dashboard has the same words in `lib/causes.js`. One table of cases tests both.
+The node puts them into `GET /runs?tail`. For events, and for rows without them, `lib/causes.js` has the plain reasons.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from slimjobs.core.timeouts import timeout_text
 Row = Mapping[str, Any]
 """A run as `GET /runs` gives it."""
 
-ERROR_TAIL_LINES: Final = 10
-"""The lines of output to read for `error_detail`. An output may end with blank ones."""
+ERROR_TAIL_LINES: Final = 1
+"""The `tail` that gives a run its `ErrorLine`. With 0, the node reads no output."""
 
 _RUN_WORDS: Final = {
     "BackgroundKilled": "background work killed",
@@ -126,9 +126,16 @@ def cause_detail(run: Row) -> str:
 
 
 def error_detail(run: Row) -> str:
-    """What a run of `GET /runs?tail` has beside its cause: its last line of output, or `cause_detail`."""
-    output = plain_text(run.get("Output") or "") if output_has_error(run) else ""
-    return output.rstrip().rpartition("\n")[2].strip().expandtabs() or cause_detail(run)
+    """What a run of `GET /runs?tail` has beside its cause."""
+    if "Cause" not in run:  # an older node has listed it
+        output = plain_text(run.get("Output") or "") if output_has_error(run) else ""
+        return output.strip().expandtabs() or cause_detail(run)
+    return ": ".join(filter(None, (run.get("CauseDetail"), run.get("ErrorLine"))))
+
+
+def attempt_text(reason: str, exit_code: int | None) -> str:
+    """Such as "exit 3" or "out of memory"."""
+    return attempt_words(reason) or ("no reason given" if exit_code is None else f"exit {exit_code}")
 
 
 def reason_words(reason: str) -> str:
@@ -161,8 +168,18 @@ def run_reason_for(words: str) -> str | None:
 
 
 def output_has_error(run: Row) -> bool:
-    """Whether the run's last line of output can be its error. A killed program has printed only its progress."""
-    return run["Reason"] in _ENDED_BY_ATTEMPT and _attempt_reason(run) in (*_PLAIN_EXITS, "StartError")
+    """`has_own_error` for a run with its `Failure`."""
+    return has_own_error(run["Reason"], _attempt_reason(run))
+
+
+def has_own_error(reason: str, attempt_reason: str) -> bool:
+    """Whether the output of a run's last attempt can have its error."""
+    return reason in _ENDED_BY_ATTEMPT and may_print_error(attempt_reason)
+
+
+def may_print_error(attempt_reason: str) -> bool:
+    """A killed program has printed only its progress."""
+    return attempt_reason in (*_PLAIN_EXITS, "StartError")
 
 
 def _attempt_reason(run: Row) -> str:

@@ -461,6 +461,9 @@ RESULTS = {
             ),
         )
     ),
+    "Dismissed/failed_runs": Dismissed(
+        (AttentionEntry("RunFailed", AttentionSeverity.FAULT, "", "", failed_runs=("succxwowdgtpbq2z",)),)
+    ),
     "Dismissed/intended": Dismissed(ATTENTION[:1]),
     "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),

@@ -139,10 +139,9 @@ def test_lone_failure_reads_as_released_until_a_newer_run_succeeds():
     scene.succeed(scene.trigger("bolt"))
     [entry] = scene.entries()
     assert entry.text == (
-        "a run failed at 2023-11-15T00:00:00+00:00; "
-        "a newer run has succeeded, so a retry would run old input after it; "
-        "if only the latest run matters, set AnySuccessCounts"
+        "a run failed at 2023-11-15T00:00:00+00:00; a newer run has succeeded, so a retry would run old input after it"
     )
+    assert entry.failed_runs == (failed,)
     assert entry.remedy == f"slimjobs retry dump/{failed}"
 
 

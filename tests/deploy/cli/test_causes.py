@@ -2,7 +2,7 @@
 
 import pytest
 
-from slimjobs.core.failure_words import cause_text, failure_text, output_has_error, run_reason_for
+from slimjobs.core.failure_words import cause_detail, cause_text, failure_text, output_has_error, run_reason_for
 from slimjobs.projections.metrics.counters import REASONS
 from tests.support.causes import CASES, attempts, timeout, tried
 
@@ -15,6 +15,20 @@ def test_cause_is_put_in_words(case):
 
 def test_every_known_reason_of_a_run_has_a_case_with_words():
     assert {case.run["Reason"] for case in CASES if case.words != case.run["Reason"]} >= REASONS
+
+
+@pytest.mark.parametrize(
+    ("failure", "detail"),
+    [
+        ("BackoffLimitExceeded: the only attempt failed: Error with exit code 1", ""),
+        ("BackoffLimitExceeded: 2 attempts failed, the last: StartError (no file (x))", "no file (x)"),
+        ("DeadlineExceeded: not finished 5 s after its start", ""),
+        ("ImagePullBackOff: no such image", "no such image"),
+        ("JobVanished", ""),
+    ],
+)
+def test_only_what_the_service_adds_to_a_cause_is_its_detail(failure, detail):
+    assert cause_detail({"Reason": failure.partition(":")[0], "Failure": failure}) == detail
 
 
 NO_START = "its last pod has ended or was deleted, and BackoffLimit allows no further start"

@@ -21,14 +21,13 @@ def failing(script, **keys):
 
 
 JOBS = {
-    "dump": failing(rf"printf 'begin\n10%%\r\033[31m{MARKUP}\033[0m\033]0;title\007\r\n\n \n'", Visibility="Public"),
+    "dump": failing(rf"printf 'begin\n10%%\r\033[31m{MARKUP}\033[0m\007\r\n\n \n'", Visibility="Public"),
     "long": failing("head -c 60000 /dev/zero | tr '\\0' x", KeepFailedOutputBytes=65536),
     "silent": failing(":"),
     "item": failing("echo bad item"),
     "album": {"GroupOf": ["item"], **PRIVATE},
 }
 ERRORS = {
-    "album": "",
     "item": "bad item",
     "silent": "",
     "long": f"{'x' * 300}…",
@@ -68,7 +67,9 @@ def test_lists_show_errors_and_read_each_output_once(page, served):
     visit(page, f"{served.url}/#runs")
     # A run without output is asked for again later, so the number of requests depends on the time.
     assert all(run["Id"] in asked[0] for run in served.get("/runs"))
-    assert sorted(errors_in(page).all_text_contents()) == sorted(ERRORS.values())
+    [item] = runs_of(served, "item")
+    of_album = f"the item item/{item['Id']} failed (exit 3): bad item"
+    assert sorted(errors_in(page).all_text_contents()) == sorted([of_album, *ERRORS.values()])
     expect(page.get_by_role("columnheader", name="Arguments")).to_have_count(0)
     assert row(page, "long").bounding_box()["height"] < 70
     page.set_viewport_size(NARROW)

@@ -85,10 +85,10 @@ def test_every_event_reads_as_a_sentence(apply):
 
 
 def test_causes_have_the_words_of_the_command_line(apply):
-    found = apply(
-        "lib/causes.js", "[module.causeText(each), module.outputHasError(each)]", (case.run for case in CASES)
-    )
-    assert found == [[case.words, case.output_has_error] for case in CASES]
+    plain = [case for case in CASES if "Failure" not in case.run]  # only the node reads that text
+    assert apply("lib/causes.js", "module.causeText(each)", (case.run for case in plain)) == [
+        case.words for case in plain
+    ]
 
 
 def test_pasted_cause_has_the_reason_that_the_command_line_names(apply):
@@ -104,18 +104,6 @@ def test_failed_attempts_read_as_a_sentence(apply):
         "try 1 of 6 failed: Error with exit code 2": "try 1 of 6 failed with exit code 2",
     }
     assert apply("lib/causes.js", "module.attemptsInWords(each)", texts) == list(texts.values())
-
-
-def test_only_what_the_service_adds_to_a_cause_is_its_detail(apply):
-    details = {
-        "BackoffLimitExceeded: the only attempt failed: Error with exit code 1": "",
-        "BackoffLimitExceeded: 2 attempts failed, the last: StartError (no file (x))": "no file (x)",
-        "DeadlineExceeded: not finished 5 s after its start": "",
-        "ImagePullBackOff: no such image": "no such image",
-        "JobVanished": "",
-    }
-    expression = "module.causeDetail({ Reason: each.split(':')[0], Failure: each })"
-    assert apply("lib/causes.js", expression, details) == list(details.values())
 
 
 def test_one_column_has_one_form_of_date(apply):

@@ -97,6 +97,10 @@ class OutputReads:
         self._results: list[OutputRead] = []
         self._reading = self._held_bytes = 0
 
+    @property
+    def has_pending(self) -> bool:
+        return bool(self._pending)
+
     def is_pending(self, run: RunId) -> bool:
         """Whether the object of this run is still needed for its output."""
         return run in self._pending

@@ -19,9 +19,9 @@ from slimjobs.core.configuration.fields.webhooks import (
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
+from slimjobs.core.node.notifications.evidence import Evidence, needs_history, read_evidence, viewer_for
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import message_headers, render
-from slimjobs.core.node.notifications.sender import kept_outputs
 from slimjobs.deploy.simulation.disk import OnDemandHistory
 from slimjobs.deploy.simulation.messages import SentNotification
 from slimjobs.eventlog.events.notifications import NotificationId
@@ -61,8 +61,10 @@ class NotificationReceiver:
         name, notification = delivery.webhook, delivery.notification
         if (webhook := self._webhooks.get(name)) is None:
             return DeliveryEnded(name, delivery.id, "it is not in the configuration")
-        outputs = history.read_now(partial(kept_outputs, notification)) if notification.attempts_with_output else {}
-        message = render(notification, self._links, outputs)
+        evidence = Evidence()
+        if needs_history(notification):
+            evidence = history.read_now(partial(read_evidence, notification), viewer_for(notification, webhook.faults))
+        message = render(notification, self._links, *evidence)
         kind = WebhookFormat.STANDARD if isinstance(webhook, JobWebhook) else webhook.format
         content, headers = message.body(kind), {}
         if (endpoint := self._endpoints.get(name)) is not None:

@@ -75,7 +75,7 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @event_part(
     archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command "
     "schedule failing_schedules make_up_command dismiss_command further_schedules began_at late_count deadline "
-    "expected_end"
+    "expected_end failed_runs"
 )
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
@@ -83,7 +83,7 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(9, "make_up_command", optional=True)
 @added(11, "dismiss_command", "further_schedules", optional=True)
 @added(TEAMS_LEVEL, "began_at", optional=True)
-@added(12, "late_count", "deadline", "expected_end", optional=True)
+@added(12, "late_count", "deadline", "expected_end", "failed_runs", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -124,6 +124,8 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """These two are as in `GET /attention`."""
     expected_end: int | None = None
     """For an early warning: when the work with `deadline` is expected to end."""
+    failed_runs: tuple[str, ...] = ()
+    """As in `GET /attention`, if the message is to have their `Shown` parameters. Ids are text, as in `FailedRun`."""
 
 
 @event_part(archive="count listed")
@@ -253,6 +255,15 @@ class FaultMessageQueued(msgspec.Struct, frozen=True, array_like=True, tag=126, 
     """An earlier message was given up."""
     notices: FaultList = FaultList()
     """New outages and early warnings, and in the daily message what has lasted a day and may be intended."""
+
+    @property
+    def faults(self) -> tuple[Fault, ...]:
+        """The listed ones, without the notices."""
+        return *self.began.listed, *self.ended.listed, *self.ongoing.listed
+
+    @property
+    def failed_runs(self) -> list[FailedRun]:
+        return [each.failed_run for each in self.faults if each.failed_run is not None]
 
 
 FaultEvent = FaultsChanged | FaultMessageQueued

@@ -38,6 +38,9 @@ CANCELLED: Final = "Cancelled"
 RECOVERED: Final = "ClusterRecovered"
 """The reason of a `RunFailed` whose run was active at a recovery. It may have succeeded in the former cluster."""
 
+ITEMS_FAILED: Final = "ItemsFailed"
+"""The reason of a group whose items have not all succeeded."""
+
 INTERRUPTED: Final = "Interrupted"
 """The reason of an attempt whose pod or container was told to stop, and then exited with 0.
 

@@ -5,7 +5,8 @@ The fold copies them from the state, so they are in no further event, and a mess
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from itertools import starmap
 from typing import Final
 
 from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome
@@ -23,21 +24,23 @@ _PLAIN_BYTES: Final = 256
 
 
 def values_to_send(state: State, run: Run) -> tuple[SentValue, ...]:
-    """The shown values of a run that is ending, in the order of their declaration.
-
-    A value is sent whole or not at all. The longest are left out first, so a long text does not displace an id.
-    """
+    """The shown values of a run that is ending, in the order of their declaration."""
     version = state.versions[run.definition]
     if not any(each.shown for each in version.definition.parameters):  # most runs need not decode their input
         return ()
     values = shown_values(version.definition, state.present_definition(version), state.with_input(run).overrides)
+    return tuple(starmap(SentValue, values_that_fit(values).items()))
+
+
+def values_that_fit(values: Mapping[str, str]) -> dict[str, str | None]:
+    """A value is sent whole or not at all. The longest become None first, so a long text does not displace an id."""
     kept = {}
     total = 0
     for size, name in sorted((len(value.encode()), name) for name, value in values.items()):
         total += size
         if total <= MAX_VALUE_BYTES:
             kept[name] = values[name]
-    return tuple(SentValue(name, kept.get(name)) for name in values)
+    return {name: kept.get(name) for name in values}
 
 
 def aliases_to_send(state: State, schedules: Iterable[ScheduleId | None]) -> tuple[SentAlias, ...]:
@@ -66,7 +69,7 @@ def cancellation_bytes(definition: Definition) -> int:
 def parameters_of_faults(state: State, message: FaultMessageQueued) -> RunParameters:
     """The values of the failed runs in a message. A reminder leaves out those that are no longer `Shown`."""
     found = []
-    for fault in (*message.began.listed, *message.ended.listed, *message.ongoing.listed):
+    for fault in message.faults:
         if fault.failed_run is None:
             continue
         present = state.definition_for(fault.job)

@@ -25,7 +25,7 @@ from slimjobs.eventlog.events import notifications
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.eventlog.events.faults import FaultMessageQueued
 from slimjobs.eventlog.events.levels import added, encode
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+from slimjobs.eventlog.events.runs import ITEMS_FAILED, RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 
 SKIP_WINDOW_MS: Final = 10 * 60_000
@@ -143,17 +143,22 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def attempts_with_output(self) -> dict[RunId, int]:
-        """The runs whose output the sender adds, each with its last attempt."""
+        """The runs whose output the sender adds, each with its last attempt. A group has 0, and shows an item's."""
         if not self.output_lines:
             return {}
         details = self.details
         if isinstance(details, RunEnding):
             return {details.run: details.attempts}
         if isinstance(details, FaultMessageQueued):
-            faults = (*details.began.listed, *details.ended.listed, *details.ongoing.listed)
-            runs = [each.failed_run for each in faults if each.failed_run is not None and each.failed_run.attempts]
+            runs = [each for each in details.failed_runs if each.attempts or each.reason == ITEMS_FAILED]
             return {each.run: each.attempts for each in runs[:MAX_OUTPUTS]}
         return {}
+
+    @property
+    def is_about_failed_group(self) -> bool:
+        if isinstance(self.details, FaultMessageQueued):
+            return any(each.reason == ITEMS_FAILED for each in self.details.failed_runs)
+        return self.reason == ITEMS_FAILED
 
 
 unpack_notification: Final = msgspec.msgpack.Decoder(Notification).decode

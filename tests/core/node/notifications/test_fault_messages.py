@@ -37,7 +37,7 @@ def test_failure_has_its_cause_remedy_links_and_output():
         f"If you do not need this work: slimjobs dismiss dump/{ID}",
         f"https://jobs.test/#/dump/{ID}",
         f"Logs: https://logs.test/?q={ID}",
-        "Its last output:",
+        "Output:",
         "two",
         "<!channel>",
     ]

@@ -462,6 +462,13 @@ EVENTS: tuple[Event, ...] = (
         faults.FaultList(),
         faults.FaultList(),
     ),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        faults.FaultList(1, (faults.Fault("key", "RunFailed", "fib", "", failed_runs=("succxwowdgtpbq2z",)),)),
+        faults.FaultList(),
+        faults.FaultList(),
+    ),
     faults.FaultsChanged(("ops",), warned=(("fib", AT),)),
     faults.FaultMessageQueued(
         ("ops",),

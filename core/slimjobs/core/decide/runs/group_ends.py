@@ -7,7 +7,6 @@ the former one stopped.
 from __future__ import annotations
 
 from itertools import chain, islice
-from typing import Final
 
 from slimjobs.core.decide.commands import MAX_RUNS_TO_END, EndRuns
 from slimjobs.core.decide.decision import Limits
@@ -19,8 +18,6 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.plural import plural
 from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import marked_success
-
-ITEMS_FAILED: Final = "ItemsFailed"
 
 
 def next_group_step(state: State, limits: Limits, is_spared: IsSpared = spare_none) -> tuple[Event, ...]:
@@ -47,7 +44,7 @@ def _end_group(state: State, run: runs.RunId) -> tuple[Event, ...]:
         return runs.RunFailed(run, runs.CANCELLED), ended
     if failed := group.total - group.succeeded:
         return runs.RunFailed(
-            run, ITEMS_FAILED, f"{failed} of {group.total} {plural(group.total, 'item')} did not succeed"
+            run, runs.ITEMS_FAILED, f"{failed} of {group.total} {plural(group.total, 'item')} did not succeed"
         ), ended
     return marked_success(state, state.active[run], runs.RunSucceeded(run)), ended
 

@@ -118,7 +118,16 @@ class FaultDescriber:
             deadline=described.deadline,
         )
         runs = [subject, *(each.run for each in (missing.latest if missing else ()))]
-        return self._with_last_failure(entry, runs) if is_missing_work(fault) or is_under_default(fault) else entry
+        if is_missing_work(fault) or is_under_default(fault):
+            entry = self._with_last_failure(entry, runs)
+        return self._with_failed_runs(entry, described.failed_runs)
+
+    def _with_failed_runs(self, entry: Fault, runs: tuple[str, ...]) -> Fault:
+        """Adds them only if the message can say for whom they failed, and `failed_run` does not say it all."""
+        version = self._state.definition_for(entry.job)
+        has_shown = version is not None and any(each.shown for each in version.definition.parameters)
+        is_named = entry.failed_run is not None and runs == (entry.failed_run.id,)
+        return replace(entry, failed_runs=runs) if has_shown and not is_named else entry
 
     def _with_last_failure(self, entry: Fault, runs: Collection[RunId | None]) -> Fault:
         """Adds the cause, if the job's last failure is among these runs. The state has only the details of that one."""

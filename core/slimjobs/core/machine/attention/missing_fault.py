@@ -105,9 +105,17 @@ def missing_entry(job: str, summary: Summary, remedies: Remedies, *, with_detail
         entry,
         alias=about.schedule.alias if about and about.schedule else "",
         newest_failing="" if failing is None else failing.alias or schedule_id_text(failing.schedule),
+        failed_runs=tuple(_triggered_failures(summary)),
         make_up_command=repair_command(job) if is_repairable else "",
         dismiss_command=f"slimjobs dismiss {_narrowest(job, summary, remedies.kept_since)}",
     )
+
+
+def _triggered_failures(summary: Summary) -> Iterator[str]:
+    """The aliases of schedules are in the fault's text, but only the history knows whose a triggered run was."""
+    for item in summary.latest:
+        if item.cause is ItemCause.FAILED and item.schedule is None and item.run is not None:
+            yield run_id_text(item.run)
 
 
 def _subject(item: Item) -> str:
@@ -184,7 +192,6 @@ def _sentences(state: State, summary: Summary, viewer: Rights, kept_since: int) 
         yield "slimjobs makes up no time that is older than CatchUpSeconds"
     if summary.has_newer_success and summary.repairable and not lacks_all_input(summary, kept_since):
         yield "a newer run has succeeded, so a retry would run old input after it"
-        yield "if only the latest run matters, set AnySuccessCounts"
 
 
 def _awaits_acceptance(summary: Summary) -> bool:

@@ -110,7 +110,7 @@ class Notifier:
         outbox: Outbox,
         problems: KnownProblems,
         memory: MemoryGauge,
-        may_keep_output: Callable[[RunId], bool],
+        may_keep_output: Callable[[RunId | None], bool],
         settings: MachineSettings,
     ) -> None:
         self._journal = journal
@@ -334,7 +334,10 @@ class Notifier:
         notification = unpack_notification(packed)
         # The log's time may be ahead of this node's clock.
         is_recent = abs(now.wall_ms - notification.pending_since) < OUTPUT_WAIT_MS
-        return is_recent and any(map(self._may_keep_output, notification.attempts_with_output))
+        runs = notification.attempts_with_output
+        if is_recent and runs and notification.is_about_failed_group:
+            return self._may_keep_output(None)  # the state no longer says which runs were its items
+        return is_recent and any(map(self._may_keep_output, runs))
 
     def on_elected(self) -> None:
         """Forget the back-offs of an earlier term: other leaders may have ended their notifications."""

@@ -171,7 +171,9 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     With `tail`, a failed run has `Failure`, the `Detail` of its event `RunFailed`, and for administrators any `Parent`.
     If the output of its last attempt is kept, `Output` has its last lines with their control codes, at most 4 KiB.
     `OutputTruncated` is true if those lines may be incomplete: their beginning was cut off, or the run was stopped and
-    may have printed more afterwards.
+    may have printed more afterwards. `Cause` is the failure in words, and `CauseDetail` what else is known.
+    With a `tail` above 0, `ErrorLine` is the error in the kept output. If that is the output of a group's item, or of
+    an attempt before a timeout, `ErrorRun` and `ErrorAttempt` say which.
     """
 
     retries: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
@@ -183,6 +185,11 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     parent: str | msgspec.UnsetType = msgspec.UNSET
     output: str | msgspec.UnsetType = msgspec.UNSET
     output_truncated: bool | msgspec.UnsetType = msgspec.UNSET
+    cause: str | msgspec.UnsetType = msgspec.UNSET
+    cause_detail: str | msgspec.UnsetType = msgspec.UNSET
+    error_line: str | msgspec.UnsetType = msgspec.UNSET
+    error_run: str | msgspec.UnsetType = msgspec.UNSET
+    error_attempt: int | msgspec.UnsetType = msgspec.UNSET
     succeeded_retry: SucceededRetryJson | msgspec.UnsetType | None = msgspec.UNSET
     dismissal: RunDismissalJson | msgspec.UnsetType | None = msgspec.UNSET
     not_checked: str | msgspec.UnsetType = msgspec.UNSET

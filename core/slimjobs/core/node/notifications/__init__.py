@@ -5,6 +5,7 @@ The machine's `leader.notifier` decides what is sent when. This package makes at
 receiver. It may not import `http` or `deploy`.
 
 Read `sender` first, then `endpoints` (URLs and secrets), `messages` (texts and signatures), `bodies` (JSON),
+`evidence` (outputs and causes from the history),
 `connection` (HTTP), `proxies` and `retry_after`. A node imports them only when its configuration needs them. With a
 mail URL, it also imports `mailer` (recipients and retries), `mail_content` and `smtp`.
 

@@ -35,6 +35,8 @@ class RunData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     """Only with `OutputLines`. Null if the output is unavailable."""
     alias: str | UnsetType = UNSET
     """That of the run's schedule."""
+    cause_detail: str | UnsetType = UNSET
+    """Names a failed item of a group, or the attempt that had failed before a timeout. `Output` is then that one's."""
 
 
 class OverdueData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -96,6 +98,10 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     """The latest deadline that they have missed."""
     expected_end_timestamp: int | UnsetType = UNSET
     """For `DeadlineAtRisk`, whose work is only expected to be late: when the work with that deadline will end."""
+    cause_detail: str | UnsetType = UNSET
+    """As for a run."""
+    failed_for: list[dict[str, str | None]] | UnsetType = UNSET
+    """The `Shown` parameters of the latest three missing triggered runs, unless `Parameters` says it all."""
 
 
 class FaultsData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.node.notifications.bodies import FaultData, FaultsData
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.parameter_text import aliases_line, parameters_line
+from slimjobs.core.node.notifications.parameter_text import aliases_line, parameters_line, values_text
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.core.timeouts import timeout_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued, FaultOutcome
@@ -76,20 +76,24 @@ _LOSS: Final = "An earlier message could not be delivered, so this one has all f
 
 
 class FaultMessage:
-    """A message about faults. `outputs` has the last lines of output of the failed runs for which it shows them."""
+    """A message about faults. `outputs` has the lines that it shows. For `causes` and `parameters`, see `Evidence`."""
 
     def __init__(
         self,
         queued: FaultMessageQueued,
         links: NotificationLinks,
         outputs: Mapping[RunId, str],
+        causes: Mapping[RunId, str],
         parameters_of: Callable[[RunId], dict[str, str | None]],
+        parameters: Mapping[str, Mapping[str, str | None]],
         aliases: Mapping[ScheduleId, str],
     ) -> None:
         self._queued = queued
         self._links = links
         self._outputs = outputs
+        self._causes = causes
         self._parameters_of = parameters_of
+        self._parameters = parameters
         self._aliases = aliases
 
     def subject(self) -> str:
@@ -163,8 +167,11 @@ class FaultMessage:
         schedules = filter(None, (fault.schedule, *fault.further_schedules))
         yield aliases_line([self._aliases[each] for each in schedules if each in self._aliases])
         if run is not None:
-            yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"
+            cause = "; ".join(filter(None, (_cause(run), self._causes.get(run.run))))
+            yield f"Cause: {cause}" if run.job == fault.job else f"Cause, under the name {run.job}: {cause}"
             yield parameters_line(self._parameters_of(run.run))
+        if failed_for := self._failed_for(fault):
+            yield f"Failed for, the latest first: {'; '.join(map(values_text, failed_for))}"
         if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
             yield fault.list_command and f"To list them: {fault.list_command}"
@@ -172,7 +179,10 @@ class FaultMessage:
         yield self._links.page(fault.page)
         if run is not None:
             yield (logs := self._logs(fault)) and f"Logs: {logs}"
-            yield (output := self._outputs.get(run.run)) and f"Its last output:\n{output}"
+            yield (output := self._outputs.get(run.run)) and f"Output:\n{output}"
+
+    def _failed_for(self, fault: Fault) -> list[dict[str, str | None]]:
+        return [dict(values) for run in fault.failed_runs if (values := self._parameters.get(run))]
 
     def _alias(self, fault: Fault) -> str:
         return "" if fault.schedule is None else self._aliases.get(fault.schedule, "")
@@ -214,6 +224,7 @@ class FaultMessage:
             alias=self._alias(fault) or UNSET,
             failing_schedules=fault.failing_schedules or UNSET,
             make_up_command=fault.make_up_command or UNSET,
+            failed_for=self._failed_for(fault) or UNSET,
             late=fault.late_count or UNSET,
             expected_end_timestamp=fault.expected_end or UNSET,
             deadline_timestamp=fault.deadline or UNSET,
@@ -227,6 +238,7 @@ class FaultMessage:
             attempt_reason=run.attempt_reason,
             exit_code=run.exit_code,
             parameters=self._parameters_of(run.run),
+            cause_detail=self._causes.get(run.run, UNSET),
             output=self._outputs.get(run.run) if self._queued.output_lines else UNSET,
         )
 
@@ -241,7 +253,9 @@ def without_details(data: FaultsData) -> FaultsData:
                 text=entry.text[:SHORT_TEXT_LENGTH],
                 remedy=entry.remedy if len(entry.remedy) <= SHORT_TEXT_LENGTH else "slimjobs status",
                 parameters=UNSET,
+                failed_for=UNSET,
                 output=UNSET,
+                cause_detail=UNSET,
                 url=UNSET,
                 logs_url=UNSET,
             )

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.configuration.fields.webhooks import WebhookFormat
 from slimjobs.core.configuration.readers import MAX_TEXT_BYTES
+from slimjobs.core.failure_words import has_own_error
 from slimjobs.core.job_context import NOTIFICATION_VARIABLES
 from slimjobs.core.node.notifications import bodies
 from slimjobs.core.node.notifications.links import NotificationLinks
@@ -30,6 +31,7 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import SkipReason, schedule_id_text
 from slimjobs.eventlog.utc import utc_millis, utc_seconds
 from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
+lazy from slimjobs.core.error_lines import error_excerpt
 lazy from slimjobs.core.machine.attention.missing_fault import SKIP_CAUSES
 lazy from slimjobs.core.node.notifications.fault_messages import FaultMessage, without_details
 
@@ -91,13 +93,20 @@ class Message(NamedTuple):
         return tuple(map(EnvironmentVariable, NOTIFICATION_VARIABLES, values, strict=True))
 
 
-def render(notification: Notification, links: NotificationLinks, outputs: Mapping[RunId, bytes]) -> Message:
-    """Build the message of a notification. `outputs` has the kept output of its runs' last attempts, if any."""
-    lines = {run: _last_lines(output, notification.output_lines) for run, output in outputs.items()}
+def render(
+    notification: Notification,
+    links: NotificationLinks,
+    outputs: Mapping[RunId, bytes],
+    causes: Mapping[RunId, str] = frozendict(),
+    parameters: Mapping[str, Mapping[str, str | None]] = frozendict(),
+) -> Message:
+    """Build the message of a notification. The last three arguments are its `Evidence`."""
+    with_error = {*causes, *_ended_by_error(notification)}
+    lines = {run: _lines(each, notification.output_lines, has_error=run in with_error) for run, each in outputs.items()}
     details = notification.details
     if isinstance(details, FaultMessageQueued):
         aliases = {each.schedule: each.alias for each in notification.aliases}
-        faults = FaultMessage(details, links, lines, notification.parameters_of, aliases)
+        faults = FaultMessage(details, links, lines, causes, notification.parameters_of, parameters, aliases)
         body = bodies.FaultsBody("service.faults", utc_millis(notification.at), faults.data())
         return Message(faults.subject(), faults.text(), body)
     output = None if notification.run is None else lines.get(notification.run)
@@ -105,11 +114,19 @@ def render(notification: Notification, links: NotificationLinks, outputs: Mappin
     shown = parameters_line(notification.parameters_of(notification.run))
     may_cover_several = isinstance(details, SkippedInstants) and details.count > 1
     alias = alias_line(_alias(notification), "Last skipped schedule" if may_cover_several else "Schedule")
-    parts = _sentence(notification, details), alias, shown, link, logs and f"Logs: {logs}", output
+    cause = None if notification.run is None else causes.get(notification.run)
+    parts = (
+        "; ".join(filter(None, (_sentence(notification, details), cause))),
+        alias,
+        shown,
+        link,
+        logs and f"Logs: {logs}",
+        output,
+    )
     text = "\n".join(filter(None, parts))
     subject = f"{notification.job} {_SUBJECTS[notification.outcome]}"
     if isinstance(details, RunEnding):
-        return Message(subject, text, _run_body(notification, details, link, logs, output))
+        return Message(subject, text, _run_body(notification, details, link, logs, output, cause))
     if isinstance(details, JobOverdue):
         return Message(subject, text, _overdue_body(notification, details, link))
     return Message(subject, text, _skipped_body(notification, details, link))
@@ -130,14 +147,31 @@ def _alias(notification: Notification) -> str:
     return next((each.alias for each in notification.aliases), "")
 
 
-def _last_lines(output: bytes, count: int) -> str:
-    """The end of the output as plain text. A progress bar counts as one line."""
+def _ended_by_error(notification: Notification) -> list[RunId]:
+    """The runs whose program has failed by itself. One that was killed has printed only its progress."""
+    details = notification.details
+    if isinstance(details, FaultMessageQueued):
+        return [each.run for each in details.failed_runs if has_own_error(each.reason, each.attempt_reason)]
+    if isinstance(details, RunEnding) and has_own_error(notification.reason, details.attempt_reason):
+        return [details.run]
+    return []
+
+
+def _lines(output: bytes, count: int, *, has_error: bool) -> str:
+    """The error or the end of the output, as plain text. A progress bar counts as one line."""
+    if has_error:
+        return error_excerpt(output, count, MAX_OUTPUT_CHARACTERS)
     text = plain_text(output.decode(errors="replace")).rstrip()
     return "\n".join(text[-MAX_OUTPUT_CHARACTERS:].splitlines()[-count:])
 
 
 def _run_body(
-    notification: Notification, ending: RunEnding, link: str | None, logs: str | None, output: str | None
+    notification: Notification,
+    ending: RunEnding,
+    link: str | None,
+    logs: str | None,
+    output: str | None,
+    cause: str | None,
 ) -> bodies.RunBody:
     kind, first = _RUN_TYPES[notification.outcome], notification.first_id
     data = bodies.RunData(
@@ -156,6 +190,7 @@ def _run_body(
         outcome=_SPECIFIC_OUTCOMES.get(notification.outcome, UNSET),
         url=link or UNSET,
         logs_url=logs or UNSET,
+        cause_detail=cause or UNSET,
         output=output if notification.output_lines else UNSET,
         alias=_alias(notification) or UNSET,
     )

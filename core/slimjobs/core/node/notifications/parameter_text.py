@@ -13,8 +13,12 @@ _MARKUP: Final = re.compile(r"[<`*]|(?<=\])\(|@(?=everyone|here)|(?<![A-Za-z0-9]
 
 def parameters_line(values: Mapping[str, str | None]) -> str:
     """One line such as `Parameters: CUSTOMER="acme", NOTE=(too long)`. Empty if there are none."""
-    pairs = (f"{name}={'(too long)' if value is None else _quoted(value)}" for name, value in values.items())
-    return f"Parameters: {', '.join(pairs)}" if values else ""
+    return f"Parameters: {', '.join(_pairs(values))}" if values else ""
+
+
+def values_text(values: Mapping[str, str | None]) -> str:
+    """Such as `CUSTOMER="acme" MONTH="3"`."""
+    return " ".join(_pairs(values))
 
 
 def alias_line(alias: str, label: str = "Schedule") -> str:
@@ -27,6 +31,10 @@ def aliases_line(aliases: list[str]) -> str:
     if len(aliases) > 1:
         return f"Schedules, the latest first: {', '.join(map(_quoted, aliases))}"
     return alias_line("".join(aliases))
+
+
+def _pairs(values: Mapping[str, str | None]) -> list[str]:
+    return [f"{name}={'(too long)' if value is None else _quoted(value)}" for name, value in values.items()]
 
 
 def _quoted(value: str) -> str:

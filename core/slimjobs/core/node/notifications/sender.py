@@ -14,6 +14,7 @@ import msgspec
 import trio
 
 from slimjobs.core.configuration.fields.webhooks import (
+    FaultScope,
     JobWebhook,
     Webhook,
     Webhooks,
@@ -24,7 +25,7 @@ from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
-from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryService
+from slimjobs.core.node.history.api import HistoryError, HistoryService
 from slimjobs.core.node.notifications.connection import (
     CONNECTION_ERRORS,
     PROXY_LOGIN_STATUS,
@@ -34,15 +35,13 @@ from slimjobs.core.node.notifications.connection import (
     describe_refusal,
 )
 from slimjobs.core.node.notifications.endpoints import DeliveryResult, Endpoint, Proxy, WebhookError, load_endpoint
+from slimjobs.core.node.notifications.evidence import Evidence, needs_history, read_evidence, viewer_for
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message, message_headers, render
 from slimjobs.core.node.notifications.proxies import proxy_for
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
 from slimjobs.core.node.notifications.setup_log import SetupParts
 from slimjobs.eventlog.events.notifications import NotificationId
-from slimjobs.eventlog.events.roles import ADMINISTRATOR
-from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.notifications.tables import Notification
 lazy from slimjobs.core.configuration.fields.mail_url import MailUrl
 lazy from slimjobs.core.node.notifications.mailer import Mailer
 
@@ -74,6 +73,7 @@ class WebhookSender:
         self._wall_ms = wall_ms
         self._reading = trio.Lock()
         self._endpoints: dict[str, Endpoint | Mailer | str] = {}
+        self._faults: dict[str, FaultScope] = {}
         self._gone: set[Endpoint] = set()
         self._idle: list[tuple[Endpoint, ReceiverConnection]] = []
         self._threads: dict[str, trio.CapacityLimiter] = defaultdict(lambda: trio.CapacityLimiter(1))
@@ -81,6 +81,7 @@ class WebhookSender:
     async def reload(self, webhooks: Webhooks) -> tuple[Problem, ...]:
         """Read the URLs and secrets again, and close idle connections. Returns the problems of the webhooks."""
         with_url = http_webhooks(webhooks)
+        self._faults = {name: each.faults for name, each in webhooks.items()}
         loaded = await trio.to_thread.run_sync(_load_endpoints, with_url, abandon_on_cancel=True)
         self._endpoints = {
             name: each if isinstance(each, Endpoint | str) else self._mailer(name, each)
@@ -139,7 +140,7 @@ class WebhookSender:
 
     async def send(self, started: StartDelivery) -> DeliveryEnded:
         """Make one request, to one of the webhooks of the last `reload`."""
-        result = await self.deliver(started.webhook, started.id, partial(self._message, started.notification))
+        result = await self.deliver(started.webhook, started.id, partial(self._message, started))
         return DeliveryEnded(
             webhook=started.webhook,
             notification=started.id,
@@ -195,17 +196,19 @@ class WebhookSender:
 
     async def render(self, started: StartDelivery) -> DeliveryEnded:
         """Prepare a notification for a webhook with `Job`. The machine then enqueues the run."""
-        message = await self._message(started.notification)
+        message = await self._message(started)
         return DeliveryEnded(started.webhook, started.id, variables=message.variables())
 
     # One query at a time leaves the history's other reader to callers.
-    async def _message(self, notification: Notification) -> Message:
-        outputs: dict[RunId, bytes] = {}
-        if notification.attempts_with_output:
+    async def _message(self, started: StartDelivery) -> Message:
+        notification = started.notification
+        evidence = Evidence()
+        if needs_history(notification):
+            viewer = viewer_for(notification, self._faults.get(started.webhook, ()))
             with trio.move_on_after(OUTPUT_SECONDS), suppress(HistoryError):
                 async with self._reading:
-                    outputs = await self._history.read(partial(kept_outputs, notification), viewer=ADMINISTRATOR)
-        return render(notification, self._links, outputs)
+                    evidence = await self._history.read(partial(read_evidence, notification), viewer=viewer)
+        return render(notification, self._links, *evidence)
 
     async def _post(
         self, name: str, endpoint: Endpoint, key: NotificationId, body: bytes
@@ -234,12 +237,6 @@ class WebhookSender:
         with trio.fail_at(deadline):
             connection = await connect(endpoint, self._threads[name])
         return await post_on(connection)
-
-
-def kept_outputs(notification: Notification, queries: HistoryQueries) -> dict[RunId, bytes]:
-    """The kept output that the message shows, as far as the history has it."""
-    found = ((run, queries.output(run, attempt).value) for run, attempt in notification.attempts_with_output.items())
-    return {run: each.output for run, each in found if each is not None and not each.error}
 
 
 def _answer(endpoint: Endpoint, response: h11.Response, body: bytes) -> str:

@@ -6,7 +6,7 @@ missing or incomplete, and the live or stored one may have more, or the source h
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from itertools import batched
 from typing import Final
 
@@ -27,6 +27,7 @@ lazy from slimjobs.deploy.cli.printing.run_text import (
 
 BATCH_RUNS: Final = 100
 LAST_LINES: Final = 10
+MAX_WHOSE_CHARACTERS: Final = 60
 MAX_TAIL_BYTES: Final = 64 * 1024
 
 
@@ -34,7 +35,8 @@ def failure_blocks(source: HistorySource, runs: Iterator[Row], tail: int) -> Ite
     """For each failed run, the lines with its reason, its caller and the end of its output."""
     for run, listed in _with_listed(source, runs, tail):
         lines = _facts(run, listed or source.run_without_waits(run["Id"]) or run)
-        yield [*lines, *_output_lines(source, run, listed, tail)] if tail and run["Attempts"] else lines
+        output = _output_lines(source, run, listed, tail) if tail and run["Attempts"] else []
+        yield [*lines, *_with_error(listed, output)] if tail else lines
 
 
 def with_outputs(source: HistorySource, runs: Iterator[Row], tail: int) -> Iterator[Row]:
@@ -51,19 +53,27 @@ def with_outputs(source: HistorySource, runs: Iterator[Row], tail: int) -> Itera
 
 
 def last_lines(source: HistorySource, run: Row) -> list[str]:
-    """The end of a run's output, or the reason why it is missing. Empty if the run had no attempt."""
-    return _output_lines(source, run, None, LAST_LINES) if run["Attempts"] else []
+    """The error of a failed run and the end of its output, or why that is missing. A group has a failed item's."""
+    listed = next(source.runs_with_failures([run["Id"]], ERROR_TAIL_LINES), None)
+    if listed is not None and listed.get("ErrorRun", run["Id"]) != run["Id"]:
+        run = source.run_without_waits(listed["ErrorRun"]) or run
+    return _with_error(listed, _output_lines(source, run, None, LAST_LINES) if run["Attempts"] else [])
 
 
-def error_lines(source: HistorySource, run_ids: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """The id of each failed run that the source lists, and one line with the cause and the end of its kept output."""
+def runs_with_errors(source: HistorySource, run_ids: Iterable[str]) -> Iterator[Row]:
+    """Those of the failed runs that the source lists, with what `error_line` needs."""
     for batch in batched(run_ids, BATCH_RUNS, strict=False):
-        for run in source.runs_with_failures(batch, ERROR_TAIL_LINES):
-            yield run["Id"], error_line(run)
+        yield from source.runs_with_failures(batch, ERROR_TAIL_LINES)
+
+
+def whose_text(run: Row) -> str:
+    """What tells a run from the job's others, as far as the caller sees it: its input, or else its concurrency key."""
+    shown = {name: value for name, value in (run.get("Parameters") or {}).items() if value is not None}
+    return truncate(input_text({**run, "Parameters": shown}) or run.get("ConcurrencyKey", ""), MAX_WHOSE_CHARACTERS)
 
 
 def error_line(run: Row) -> str:
-    """The cause of a run of `GET /runs?tail`, followed by its last line of output or by the service's detail."""
+    """The cause of a run of `GET /runs?tail`, followed by its error or by the service's detail."""
     return ": ".join(filter(None, (cause_text(run), truncate(error_detail(run)))))
 
 
@@ -107,6 +117,17 @@ def _facts(run: Row, detail: Row) -> list[str]:
     }
     title = f"{run['Job']}/{run['Id']} {status_text(run).lower()} at {ended}{ran and f', after {ran}'}"
     return [title, *(f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)]
+
+
+def _with_error(listed: Row | None, lines: list[str]) -> list[str]:
+    """The last lines of output, after the error if they do not have it."""
+    if listed is None:
+        return lines
+    if "ErrorRun" in listed:
+        return [f"  error:  {error_detail(listed)}", *lines]
+    error = listed.get("ErrorLine", "")
+    is_shown = error.removesuffix("…") in " ".join(" ".join(lines).split())
+    return lines if is_shown else [f"  error:  {error}", *lines]
 
 
 def _output_lines(source: HistorySource, run: Row, listed: Row | None, tail: int) -> list[str]:

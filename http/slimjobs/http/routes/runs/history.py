@@ -165,7 +165,7 @@ ALL_COLUMNS: Final = msgspec.structs.replace(
     parameters.switch(
         "allColumns",
         "Adds `ScheduledTimestamp`, `Group`, `ImageDigest`, `Parameters`, `ConcurrencyKey`, `ScheduledDate` and "
-        "`Error` to CSV. `Error` is the cause of a failure, with its last line of kept output. Each has only what the "
+        "`Error` to CSV. `Error` is the cause of a failure, with the error in its kept output. Each has only what the "
         "caller may see.",
     ),
     logged_as=LoggedRead.OUTPUT,
@@ -183,7 +183,7 @@ TAIL: Final = msgspec.structs.replace(
         1_000_000,
         None,
         1,
-        "Adds `Failure` to failed runs in JSON and NDJSON, and this many of the last lines of their kept output.",
+        "Adds the cause to failed runs in JSON and NDJSON, and this many of the last lines of their kept output.",
     ),
     logged_as=LoggedRead.OUTPUT,
 )

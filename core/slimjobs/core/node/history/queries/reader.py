@@ -28,7 +28,7 @@ from slimjobs.core.node.history.store.schema import is_damage
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array, within
 from slimjobs.core.node.history.work_status import FoundWork
 from slimjobs.eventlog.events.definitions import Definition
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history import rows as history_rows
 from slimjobs.projections.history import views
 from slimjobs.projections.history.gaps import gaps_of
@@ -184,7 +184,10 @@ class HistoryReader:
             return page
         failures: Sequence[dict[str, Any]] = [{}] * len(rows)
         if extras.tail is not None:
-            fields = (failure_fields(self.tables, row, extras.tail, self._scope.viewer) for row in rows)
+            pairs = zip(rows, page.value, strict=True)
+            fields = (
+                failure_fields(self.tables, each, extras.tail, self._scope.viewer, self._failed_item) for each in pairs
+            )
             failures = while_they_fit(fields, PAGE_BYTES, self._take_memory)
         followed = self._after_failures(rows) if extras.results else {}
         listed: list[rendering.HistoryRunJson] = []
@@ -194,6 +197,12 @@ class HistoryReader:
             added = result | failure
             listed.append(rendering.ListedRunJson(**msgspec.structs.asdict(summary), **added) if added else summary)
         return self._result(listed, page.next if len(listed) == len(rows) else rows[len(listed) - 1].seq)
+
+    def _failed_item(self, group: RunId) -> tuple[history_rows.StoredRun, rendering.HistoryRunJson] | None:
+        """The latest, unless it was only cancelled and one shortly before it has really failed."""
+        where = views.RunFilter(group=group, statuses=(views.HistoryStatus.FAILED,))
+        rows, page = self._page_of_runs(where, 5, None, "0")
+        return min(zip(rows, page.value, strict=True), key=lambda each: each[0].reason == CANCELLED, default=None)
 
     def _after_failures(self, rows: Sequence[history_rows.StoredRun]) -> Mapping[int, Mapping[str, Any]]:
         """See `after_failures`."""

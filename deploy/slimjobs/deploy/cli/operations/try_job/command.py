@@ -16,7 +16,7 @@ import click
 from slimjobs.client import Client, ClientError, RequestRefused, RunRef
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.arguments.configuration import load_argument
-from slimjobs.deploy.cli.arguments.options import DayParameter, FileName, parameters_option
+from slimjobs.deploy.cli.arguments.options import DayParameter, FileName, load_settings, parameters_option
 from slimjobs.deploy.cli.client import trigger_error
 from slimjobs.deploy.cli.operations.try_job.jobs_user import switch_user_if_installed
 from slimjobs.deploy.cli.operations.try_job.stop_signals import Abandoned, StopSignals
@@ -27,9 +27,6 @@ from slimjobs.deploy.cli.reports.waiting import report_new_run
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, waiting_for_stderr
 from slimjobs.eventlog.events.names import lower_case
-
-_DEFAULT_ZONE: Final = "UTC"
-"""A trial ignores the settings of the service, which include `JobDefaultTimeZone`."""
 
 _DAY_ADVICE: Final = "if the job needs SLIMFAAS_SCHEDULED_DATE or SLIMFAAS_SCHEDULED_AT, add --day DATE"
 
@@ -85,8 +82,11 @@ def try_job(
       slimjobs try --param DAYS=7 jobs.yaml report -- --format csv
     """
     configuration = load_argument(file)
-    plans = [each.plan(_DEFAULT_ZONE) for each in configuration.schedules.get(lower_case(job), ())]
-    given_day = None if day is None else trial_day(job, plans, day, time.time_ns() // 1_000_000)
+    schedules = configuration.schedules.get(lower_case(job), ())
+    given_day = None
+    if day is not None:
+        zone = load_settings({}, is_node=False).job_default_time_zone
+        given_day = trial_day(job, [each.plan(zone) for each in schedules], day, time.time_ns() // 1_000_000)
     trial = plan_trial(configuration, job, None if orchestrator is None else OrchestratorKind(orchestrator), given_day)
     switch_user_if_installed(file, job)
     signals = StopSignals()
@@ -103,7 +103,7 @@ def try_job(
             try:
                 report_new_run(client, run, wait=True, logs=True, as_json=False)
             except CommandError as error:
-                if plans and day is None and error.code is ExitCode.FAILED:
+                if schedules and day is None and error.code is ExitCode.FAILED:
                     raise CommandError(error.code, str(error), _DAY_ADVICE) from None
                 raise
     except CommandError:

@@ -84,7 +84,7 @@ function ask(selection, counts, subject, shown) {
   };
   const rollback =
     "A newer run has succeeded, so old input would run after newer. For a deployment, that is a rollback. " +
-    "If only the newest run counts, dismiss the old ones, or set AnySuccessCounts for the job.";
+    "If only the newest run counts, dismiss the old ones.";
   const unknown = `Include ${count(counts.Unknown, "item")} that may have run already, and could run twice`;
   const box = h("input", { type: "checkbox", name: "IncludeUnknown" });
   const isRisky = counts.HasNewerSuccess || counts.Unknown > 0;

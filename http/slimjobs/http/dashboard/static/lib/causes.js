@@ -1,6 +1,7 @@
 // Why a run failed, in the user's words: "exit 1", "timed out after 90 min", "out of memory".
 //
-// The command line has the same words in `core/failure_words.py`. One table of cases tests both.
+// The node decides a run's cause and error (see `parts/errors.js`). These words are only for events, pasted filters, and
+// rows whose cause has not been read. A test compares them with `core/failure_words.py`.
 
 import { count, HOUR, MINUTE, number, SECOND } from "./format.js";
 
@@ -10,7 +11,6 @@ import { count, HOUR, MINUTE, number, SECOND } from "./format.js";
  * @property {number | null} [ExitCode]
  * @property {number} [StartTimestamp]
  * @property {number} [FinishTimestamp]
- * @property {string} [Failure] only this tells why the last attempt ended; it comes with the parameter `tail`
  * @property {{Total: number, Failed: number}} [Progress]
  */
 
@@ -63,14 +63,8 @@ const ENDED_BY_ATTEMPT = ["BackoffLimitExceeded", "PodFailurePolicy"];
 /** The reasons of an attempt whose exit code says more. */
 const PLAIN_EXITS = ["", "Error", "Completed"];
 
-const LAST_ATTEMPT =
-  /(?:attempt(?: \d+)? failed|attempts failed, the last|try \d+ of \d+ failed[^:]*(?=: [A-Z])): ([\w:]+)(?: with exit code -?\d+)?(?: \((.*)\))?/s;
-
 /** In the failure of a timeout. */
 const NEVER_STARTED = /; it never started: (.+)/s;
-
-/** @param {FailedRun} run */
-const attemptReason = (run) => run.Failure?.match(LAST_ATTEMPT)?.[1] ?? "";
 
 /**
  * A run ends a little after its deadline. Rounding down gives the number that the user has set.
@@ -92,17 +86,11 @@ function roundedDown(ms) {
 export function causeText(run) {
   const { Reason: reason, ExitCode: code, Progress: items } = run;
   const { StartTimestamp: start = -1, FinishTimestamp: end = -1 } = run;
-  if (reason === "DeadlineExceeded" && causeDetail(run)) return "timed out before it started";
   if (reason === "DeadlineExceeded" && start >= 0 && end - start >= SECOND)
     return `timed out after ${roundedDown(end - start)}`;
   if (reason === "ItemsFailed" && items?.Failed)
     return `${number(items.Failed)} of ${count(items.Total, "item")} failed`;
-  if (ENDED_BY_ATTEMPT.includes(reason)) {
-    const ofAttempt = attemptReason(run);
-    if (ofAttempt.startsWith("Init:")) return INIT_FAILED;
-    if (!PLAIN_EXITS.includes(ofAttempt)) return WORDS.get(ofAttempt) ?? ofAttempt;
-    if (code) return `exit ${code}`;
-  }
+  if (ENDED_BY_ATTEMPT.includes(reason) && code) return `exit ${code}`;
   return WORDS.get(reason) ?? reason;
 }
 
@@ -136,26 +124,6 @@ export const attemptsInWords = (detail) =>
     );
 
 /**
- * Whether the run's last line of output can be its error. A program that was killed has printed only its progress.
- *
- * @param {FailedRun} run
- */
-export const outputHasError = (run) =>
-  ENDED_BY_ATTEMPT.includes(run.Reason) && [...PLAIN_EXITS, "StartError"].includes(attemptReason(run));
-
-/**
- * What the service has recorded beyond `causeText`, such as why an image could not be pulled. It may be empty.
- *
- * @param {FailedRun} run
- */
-export function causeDetail({ Reason: reason, Failure: failure = "" }) {
-  if (reason === "DeadlineExceeded") return failure.match(NEVER_STARTED)?.[1] ?? "";
-  if (reason === "ItemsFailed") return "";
-  if (reason === "BackoffLimitExceeded") return failure.match(LAST_ATTEMPT)?.[2] ?? "";
-  return failure.slice(`${reason}: `.length);
-}
-
-/**
  * The words for the event that has failed a run by its deadline. Null for any other, and if the run never started.
  *
  * @param {{Reason?: string, Detail?: string}} event
@@ -164,7 +132,7 @@ export function causeDetail({ Reason: reason, Failure: failure = "" }) {
 export function timeoutText({ Reason: reason, Detail: detail = "" }, run) {
   if (reason !== "DeadlineExceeded" || NEVER_STARTED.test(detail)) return null;
   const [, thisTry, remark] = detail.match(/(try \d+ of \d+) failed([^:]*)/) ?? [];
-  const cause = causeText({ ...run, Reason: reason, Failure: "" });
+  const cause = causeText({ ...run, Reason: reason });
   return thisTry ? `${cause}, in ${thisTry}${remark}` : cause;
 }
 

@@ -95,14 +95,6 @@ function linesOf(output, labels) {
 export const withoutCodes = (line) =>
   CONTROL_CHARACTER.test(line) ? line.replace(ESCAPES, "").replaceAll("\r", " ") : line;
 
-/** The last line that is not blank, as plain text. Of a progress bar, that is its last state. */
-export const lastLine = (output) =>
-  output
-    .replace(ESCAPES, "")
-    .split(/[\r\n]/)
-    .map((line) => line.replace(/[\0-\x1f\x7f]/g, " ").trim())
-    .findLast(Boolean) ?? "";
-
 /**
  * @param {string[]} labels for each line of the output, a text before it that the cursor cannot reach
  * @returns {{text: string, classes: string}[]} the stretches of text that have one style each

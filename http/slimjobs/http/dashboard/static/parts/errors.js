@@ -1,14 +1,12 @@
-// Why a run failed: its cause in words (`causeText` in `lib/causes.js`), and the last line of its kept output.
+// Why a run failed: the cause and the error that the node has found.
 //
 // The errors of a list take requests of their own, and are then remembered. So a list that is read every few seconds
 // does not read the output each time, which the node would log. The list also stays if only those requests fail.
 
 import { ApiError, getPage } from "../lib/api.js";
-import { causeDetail, causeText, outputHasError } from "../lib/causes.js";
 import { h } from "../lib/dom.js";
 import { MINUTE, now, shorten } from "../lib/format.js";
 import { service } from "../lib/service.js";
-import { lastLine } from "../lib/terminal.js";
 import { storedToken } from "../lib/token.js";
 import { batchesOf, runsWithIds } from "./run-ids.js";
 import { statusOf } from "./widgets.js";
@@ -16,31 +14,47 @@ import { statusOf } from "./widgets.js";
 /**
  * @typedef {object} RunError
  * @property {string} cause such as "exit 1"
- * @property {string} line the last line of output; empty if none is kept, or if the run was killed
+ * @property {string} line the error in its output; empty if none is kept, or if the run was killed
  * @property {string} detail what the service has recorded beyond the cause, or empty
  * @property {string} job the name under which the run was triggered
+ * @property {string} whose see `whoseOf`
  * @property {string} [nextTry] the id of the run that it was requeued as
  */
 
 /**
  * @typedef {{Id: string, Status: string, Reason: string, Attempts: number}} Run
- * @typedef {Run & {Job: string, FinishTimestamp: number, RequeuedAs?: string, Output?: string}} FailedRun
+ * @typedef {Run & {Job: string, FinishTimestamp: number, RequeuedAs?: string, Output?: string} & Cause & Input} FailedRun
+ * @typedef {{Args: string[], Parameters?: Record<string, string | null>, ConcurrencyKey?: string}} Input
+ * @typedef {{Cause: string, CauseDetail?: string, ErrorLine?: string, ErrorRun?: string}} Cause
  */
 
-/** An output may end with blank lines. */
-const TAIL_LINES = 10;
+/** With 0, the node would not look for the error in the output. */
+const TAIL_LINES = 1;
 const MAX_CHARACTERS = 300;
+const MAX_WHOSE_CHARACTERS = 60;
 const MAX_REMEMBERED = 5000;
 
 /** @type {Map<string, {error?: RunError, validUntil: number}>} By viewer and id, oldest first. */
 const remembered = new Map();
 
+/**
+ * What tells a run from the job's others, as far as the viewer sees it: its input, or else its concurrency key.
+ *
+ * @param {Input} run
+ */
+function whoseOf({ Args: args, Parameters: values = {}, ConcurrencyKey: key = "" }) {
+  const shown = Object.entries(values).filter(([, value]) => value !== null);
+  const words = [...args, ...shown.map(([name, value]) => `${name}=${value}`)];
+  return shorten(words.join(" ") || key, MAX_WHOSE_CHARACTERS);
+}
+
 /** @param {FailedRun} run */
 const errorOf = (run) => ({
-  cause: causeText(run),
-  line: outputHasError(run) ? shorten(lastLine(run.Output ?? ""), MAX_CHARACTERS) : "",
-  detail: shorten(causeDetail(run), MAX_CHARACTERS),
+  cause: run.Cause,
+  line: run.ErrorLine ?? "",
+  detail: shorten(run.CauseDetail ?? "", MAX_CHARACTERS),
   job: run.Job,
+  whose: whoseOf(run),
   nextTry: run.RequeuedAs,
 });
 
@@ -49,7 +63,7 @@ const errorOf = (run) => ({
  *
  * @param {FailedRun} run
  */
-const validUntil = (run) => (run.Output === undefined ? now() + (now() - run.FinishTimestamp) : Infinity);
+const validUntil = (run) => ((run.ErrorLine ?? run.Output) === undefined ? now() + (now() - run.FinishTimestamp) : Infinity);
 
 /**
  * @param {string[]} ids
@@ -124,7 +138,7 @@ export async function withErrors(runs) {
  */
 export const errorDetail = (error) =>
   error?.line || error?.detail
-    ? h("span", { class: "run-error" }, error.line ? h("code", null, error.line) : error.detail)
+    ? h("span", { class: "run-error" }, error.detail, error.detail && error.line && ": ", error.line && h("code", null, error.line))
     : null;
 
 /**

@@ -229,7 +229,9 @@ def test_repair_by_hand_is_named_by_the_service_and_by_its_archive(tmp_path, mon
             assert DOUBT not in warnings
         command = in_process(service.url, monkeypatch, capfd)
         assert repair.id not in command("history --failed --csv --all-columns").out
-        assert f"  the run {repair.id}, started by hand, did its work at " in command(f"show {row['Id']}").out
+        shown = command(f"show {row['Id']}").out
+        assert f"  the run {repair.id}, started by hand, did its work at " in shown
+        assert shown.endswith(f"to see the run that did its work: slimjobs show {repair.id}\n")
 
 
 def test_recovery_after_a_failure_is_named(tmp_path):

@@ -86,6 +86,8 @@ def _next_steps(source: HistorySource, run: JobRun, recorded: Row) -> list[str]:
         return [f"to see its retry: slimjobs show {run.job}/{succeeded['Id']}"]
     if make_up := recorded.get("MadeUpBy"):
         return [f"to see its make-up: slimjobs show {make_up['Id']}"]
+    if by_hand := recorded.get("SettledBy"):
+        return [f"to see the run that did its work: slimjobs show {by_hand['Id']}"]
     if run.requeued_as:
         return [f"to see its next try: slimjobs show {run.job}/{run.requeued_as}"]
     if retries := recorded.get("Retries"):

@@ -157,6 +157,9 @@ class MemoryService(OutputFromBytes):
     def wall_ms(self) -> int:
         return time.time_ns() // 1_000_000
 
+    def jobs_with_known_outcome(self) -> frozenset[str]:
+        return frozenset()
+
     def definition_for(self, job: str) -> None:
         """There is no configuration."""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Final
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
@@ -22,7 +23,7 @@ async def attention_query(
     With `stale`, the list of a follower lacks the findings of other nodes.
     """
     try:
-        failures = await last_failures(service, viewer, stale=stale)
+        failures = await last_failures(service, viewer, stale=stale, except_for=service.jobs_with_known_outcome())
     except HistoryRefused as refused:
         return Reply(service.settled, refused.refusal)
     except HistoryError as error:
@@ -44,11 +45,13 @@ async def attention_query(
     )
 
 
-async def last_failures(service: NodeService, viewer: Rights, *, stale: bool) -> tuple[AttentionEntry, ...]:
+async def last_failures(
+    service: NodeService, viewer: Rights, *, stale: bool, except_for: Container[str] = ()
+) -> tuple[AttentionEntry, ...]:
     """An entry for the last failure of each job, from the history. Raises `HistoryError`."""
     if viewer.grant is not None and not viewer.grant.has(Right.READ):
         return (_failures_unknown(missing_right(viewer.grant, Right.READ).detail, 403, "use a token with that right"),)
-    failed = await service.history.read(lambda history: history.last_failures(), viewer=viewer, stale=stale)
+    failed = await service.history.read(lambda history: history.last_failures(except_for), viewer=viewer, stale=stale)
     return tuple(failure_entry(job, run.id, run.finish_timestamp) for job, run in failed.items())
 
 

@@ -161,6 +161,10 @@ class MachineService(ABC):
 
         return list(filter(is_paused, dict.fromkeys(jobs)))
 
+    def jobs_with_known_outcome(self) -> frozenset[str]:
+        """See `NodeService`."""
+        return frozenset(job for job, outcomes in self._machine.state.work.items() if outcomes.is_known)
+
     def estimated_start(self, run: RunId) -> int | None:
         """See `NodeService`."""
         return estimated_start(self._machine.state, run, self._clock.now().wall_ms)

@@ -99,6 +99,9 @@ class NodeService(Protocol):
     def paused_jobs(self, jobs: Iterable[str], viewer: Rights) -> list[str]:
         """Those of these names whose queue is paused, or a pool that the viewer may see, by this node's state."""
 
+    def jobs_with_known_outcome(self) -> frozenset[str]:
+        """The definitions of which this node's state can tell whether they are failing."""
+
     def estimated_start(self, run: RunId) -> int | None:
         """When a queued run will start, by this node's state (Unix ms); None if that is unknown."""
 

@@ -273,7 +273,7 @@ class HistoryQueries(HistoryLookups, Protocol):
     def recent(self, limit: int) -> views.HistoryResult[list[RecentJson]]:
         """For each definition, its last runs that succeeded or failed, latest first, without cancelled ones."""
 
-    def last_failures(self) -> dict[str, OutcomeJson]:
+    def last_failures(self, except_for: Container[str] = ()) -> dict[str, OutcomeJson]:
         """For each definition, a failure among its runs that ended last, started last and were due last.
 
         They are checked in that order. As in `recent`, only runs that succeeded or failed count, and no cancelled ones.

@@ -96,6 +96,7 @@ def test_success_for_an_earlier_time_hides_no_failure(log, builder, runs, listed
     ids = [ended(builder, "fib", exit_code, instants[day]) for day, exit_code in runs]
     with log.history() as history:
         assert ids_of(history.last_failures().values()) == [ids[each] for each in listed]
+        assert history.last_failures(except_for=history.last_failures().keys()) == {}
 
 
 def test_external_caller_sees_no_private_outcomes_or_loads(log, builder):

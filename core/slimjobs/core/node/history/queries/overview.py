@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from operator import attrgetter
 from typing import Final
 
@@ -67,10 +67,12 @@ def recent_outcomes(tables: Tables, scope: Scope, limit: int) -> list[RecentJson
     return [RecentJson(name, runs) for name in names if (runs := _outcomes(tables, scope, _OUTCOMES, name, limit))]
 
 
-def last_failures(tables: Tables, scope: Scope) -> dict[str, OutcomeJson]:
+def last_failures(tables: Tables, scope: Scope, except_for: Container[str]) -> dict[str, OutcomeJson]:
     """See `HistoryQueries.last_failures`."""
     failures = {}
     for name in definition_names(tables, scope):
+        if name in except_for:
+            continue
         failed = (run for run in _latest_runs(tables, scope, name) if run.status is HistoryStatus.FAILED)
         if (run := next(failed, None)) is not None:
             failures[name] = run

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from array import array
 from bisect import bisect_left
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial, wraps
 from itertools import chain
 from typing import Any, Concatenate, Final
@@ -576,9 +576,9 @@ class HistoryReader:
         return self._result(overview.recent_outcomes(self.tables, self._scope, limit))
 
     @_query
-    def last_failures(self) -> dict[str, rendering.OutcomeJson]:
+    def last_failures(self, except_for: Container[str] = ()) -> dict[str, rendering.OutcomeJson]:
         """See `HistoryQueries`."""
-        return overview.last_failures(self.tables, self._scope)
+        return overview.last_failures(self.tables, self._scope, except_for)
 
     @_query
     def last_ends(self) -> dict[str, views.LastEnd]:

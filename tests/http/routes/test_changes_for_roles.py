@@ -56,7 +56,7 @@ def test_role_sees_shown_values_and_the_names_of_hidden_ones():
         assert "secret" not in changes(sim).text
         exported = changes(sim, "format=csv&allColumns=true").text
         assert "secret" not in exported
-        assert exported.splitlines()[1].endswith(",acme,Parameters.PASSWORD")
+        assert ",Parameters.CUSTOMER,Ltd,plc," in exported
         assert "Hidden" not in changes(sim, viewer="admin").json()[0]
 
 

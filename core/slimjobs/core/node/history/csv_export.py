@@ -99,12 +99,12 @@ def _error(run: HistoryRunJson) -> str:
 
 def change_csv(changes: Iterable[ChangeJson], header: bool, *, all_columns: bool = False) -> bytes:
     """A row per changed field, and one for a change without fields."""
-    columns = (*CHANGE_COLUMNS, "Alias", "Hidden") if all_columns else CHANGE_COLUMNS
+    columns = (*CHANGE_COLUMNS, "Alias") if all_columns else CHANGE_COLUMNS
     rows = (
         (
             *(change.index, utc_millis(change.at), change.kind, change.name, change.job, change.action),
             *(field.field, _value(field.before), _value(field.after), *_caller(change.caller), _value(change.partial)),
-            *([change.alias or None, " ".join(change.hidden or ()) or None] if all_columns else ()),
+            *([change.alias or None] if all_columns else ()),
         )
         for change in changes
         for field in change.fields or (_NO_FIELD,)

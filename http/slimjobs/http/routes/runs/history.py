@@ -118,8 +118,8 @@ SCHEDULE: Final[parameters.Parameter[str | None]] = parameters.Parameter(
 )
 CHANGED_SCHEDULE: Final = msgspec.structs.replace(
     SCHEDULE,
-    description="Only changes of the schedule with this id or alias, also under the other ids that edits have given "
-    "it. An alias needs `job`.",
+    description="Only changes and dismissals of the schedule with this id or alias, also under the other ids that "
+    "edits have given it. An alias needs `job`.",
 )
 SKIPPING_SCHEDULE: Final = msgspec.structs.replace(
     SCHEDULE, description="Only the schedule that had this id or alias. An alias needs `job`."

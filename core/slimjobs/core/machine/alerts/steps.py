@@ -124,5 +124,5 @@ def row_of(fault: AnyFault) -> ReportedFault:
     entry = fault.describe()
     text = entry.text
     if len(text) > ROW_TEXT_LENGTH:
-        text = f"{text[:ROW_TEXT_LENGTH]}..."
+        text = f"{text[:ROW_TEXT_LENGTH].rsplit(' ', 1)[0]}..."  # a part of a time or an id would mislead
     return ReportedFault(fault.key, fault.kind, fault.job, text, entry.nodes, fault.schedule, deadline=fault.deadline)

@@ -118,7 +118,7 @@ def held_up_entry(job: str, since: int, *, is_fault: bool) -> AttentionEntry:
         AttentionKind.WORK_HELD_UP,
         AttentionSeverity.FAULT if is_fault else AttentionSeverity.NOTICE,
         f"{f'since {utc_offset_seconds(since)}, ' if since else ''}it waits for a job before it{cause}",
-        "ask an administrator to run 'slimjobs status', which names that job",
+        "'slimjobs status' without a pattern names that job, if you may read it; otherwise ask an administrator",
         job=job,
         at=since or None,
     )

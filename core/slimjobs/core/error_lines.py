@@ -56,7 +56,7 @@ _NO_MESSAGE: Final = re.compile(
     | \++\ \S                                # the shell's `set -x`
     | \s+\+-+$                               # the end of Python's exception group
     | exit\ status\ \d+$                     # `go run`
-    | \(Use\ `node\ --trace | Try\ .*--help.*\ for\ more\ information\.$
+    | \(Use\ `node\ --trace | Try\ .*\ for\ more\ information\.$
     """,
     re.VERBOSE,
 )
@@ -68,7 +68,7 @@ _EXCEPTION: Final = re.compile(
     """,
     re.VERBOSE,
 )
-_RUST_PANIC: Final = re.compile(r"thread '.* panicked at .*:$")
+_RUST_PANIC: Final = re.compile(r"thread '[^']*'(?: \(\d+\))? panicked at .*:$")
 _CAUSE: Final = re.compile(r"Caused by: | +\[cause\]: ")
 _SOURCE_MARK: Final = re.compile(r"\s*\^+$")
 """Node.js quotes the source before the message."""

@@ -47,7 +47,7 @@ def main():
         tempfile.TemporaryDirectory() as showcase_directory,
         tempfile.TemporaryDirectory() as morning_directory,
         showcase(Path(showcase_directory)) as shown,
-        morning(Path(morning_directory)) as cron_node,
+        morning(Path(morning_directory), deadlines=[("send-invoices", "08:00")]) as cron_node,
         chromium() as browser,
     ):
         page = browser.new_page(timezone_id="Europe/Paris")

@@ -15,8 +15,9 @@ from tests.support.processes import until
 ACME = "Acme, Inc"
 READER = "reader-token-0123456789abcdefghijk"
 PARAMETERS = {"CUSTOMER": {"Shown": True}, "SECRET": {}}
+BILLS = 'echo "billing $*"; echo "$CUSTOMER is locked;=1+1"; exit 3'
 JOBS = {
-    "bill": FAILS | {"Command": ["sh", "-c", 'echo "$CUSTOMER is locked;=1+1"; exit 3'], "Parameters": PARAMETERS},
+    "bill": FAILS | {"Command": ["sh", "-c", BILLS, "sh"], "Parameters": PARAMETERS},
     "report": WAITS | {"Parameters": PARAMETERS},
     "label": {"Command": ["true"], "Parameters": PARAMETERS},
     "dump": FAILS | {"Command": ["test", "-e"]},

@@ -61,11 +61,13 @@ FAILED_VIDEOS = [MIDNIGHT - 11 * HOUR, MIDNIGHT - 7 * HOUR, MIDNIGHT - 2 * HOUR]
 WEB = Actor(ActorKind.INTERNAL, "10.42.0.17", pod="web-0")
 
 
-def configuration():
+def configuration(deadlines=()):
     common = {"Command": ["true"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 3600}
     jobs = {name: common | {"Description": job.description} for name, job in JOBS.items()}
     jobs["exchange-rates"] |= {"Visibility": "Public", "AllowedOverrides": []}
     jobs["transcode"] |= {"Command": ["sh", "-c", "sleep 3600"], "NumberParallelJob": 2}
+    for name, done_by in deadlines:
+        jobs[name]["DoneBy"] = done_by
     schedules = {
         name: [{"Schedule": cron, "TimeZone": ZONE} for cron in job.crons] for name, job in JOBS.items() if job.crons
     }
@@ -98,13 +100,13 @@ def add_videos(past):
 
 
 @contextmanager
-def morning(directory):
+def morning(directory, deadlines=()):
     """Two videos are being converted, and a third is queued. Callers are external unless they send `TOKEN`."""
-    with made_up_past(directory, configuration(), FOUNDED) as past:
+    with made_up_past(directory, configuration(deadlines), FOUNDED) as past:
         for name, job in JOBS.items():
             add_scheduled_runs(past, name, job)
         add_videos(past)
-    with node_at(directory, configuration(), NOW) as node:
+    with node_at(directory, configuration(deadlines), NOW) as node:
         node.ready().settle()
         runs = [node.trigger("transcode", f"uploads/{4200 + number}.mov") for number in range(3)]
         for run in runs[:2]:

@@ -21,7 +21,7 @@ from tests.support.nodes import Node
 PAST_MS = 26 * HOUR
 NIGHTS = 12
 
-WORKS = 'for part in $(seq 600); do echo "$0: part $part of 600 done"; sleep 5; done'
+WORKS = 'for part in $(seq 600); do echo "$*: part $part of 600 done"; sleep 5; done'
 FAILS = 'echo "exporting $*"; echo "error: the database is locked by another export" >&2; exit 3'
 RESIZES = """if [ "$0" = notes.txt ]; then echo "error: $0 is not an image" >&2; exit 1; fi
 echo "resized $0" && echo '{"width": 640}' > "$SLIMFAAS_RESULT_FILE" """
@@ -36,15 +36,15 @@ ERRORS = {
 }
 RESOURCES = {"Requests": {"cpu": "500m", "memory": "256Mi"}, "Limits": {"cpu": "2", "memory": "1Gi"}}
 JOBS = {
-    "backup": {"Command": ["sh", "-c", "echo saved"]},
+    "backup": {"Command": ["echo", "saved"]},
     "db-dump": {"Command": ["/opt/jobs/dump", "orders", "--to", "s3://backups/orders"], "BackoffLimit": 0},
     "export-invoices": {"Command": ["sh", "-c", FAILS, "export"], "BackoffLimit": 0, "NumberParallelJob": 2},
     "reindex": {"Command": ["sh", "-c", WORKS, "reindex"], "Pool": "database"},
     "resize": {"Command": ["sh", "-c", RESIZES], "BackoffLimit": 0, "KeepResult": True, "Pool": "database"},
     "resize-album": {"GroupOf": ["resize"]},
-    "send-digest": {"Command": ["sh", "-c", "echo sent"], "NumberParallelJob": 2},
+    "send-digest": {"Command": ["echo", "sent"], "NumberParallelJob": 2},
     "transcode": {
-        "Command": ["sh", "-c", WORKS],
+        "Command": ["sh", "-c", WORKS, "transcode"],
         "NumberParallelJob": 4,
         "Resources": RESOURCES,
         "Visibility": "Public",

@@ -253,12 +253,11 @@ def test_priority_and_delay_are_shown(served, command):
 
 
 @pytest.mark.slow
-def test_time_that_has_passed_triggers_nothing(served, command):
-    before = {run.id for run in served.client.runs(job="echo")}
-    hour_ago = int(time.time() - 3600) * 1000
-    for words in (["2020-01-01"], ["2020-01-01", "--dry-run"], ["2020-01-01", "--key", "old"], [str(hour_ago)]):
-        assert "has passed, so nothing was triggered" in command("run", "--at", *words, "echo", code=2).err
-    assert {run.id for run in served.client.runs(job="echo")} == before
+def test_time_that_has_passed_means_now_and_a_wrong_year_gets_a_warning(command):
+    for at, is_warned in ((str(int(time.time() - 3600) * 1000), False), ("2020-01-01", True)):
+        late = command("run", "--at", at, "--wait", "echo")
+        assert ", which has passed\n" in late.err
+        assert ("days ago, so the run is not delayed" in late.err) is is_warned
 
 
 @pytest.mark.slow

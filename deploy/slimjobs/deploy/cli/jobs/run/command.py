@@ -25,9 +25,6 @@ lazy from slimjobs.deploy.cli.printing.tables import local_time, print_line, tru
 lazy from slimjobs.eventlog.utc import utc_offset_millis
 
 LEADING_OPTIONS: Final = ("--param", "--items", "--priority", "--concurrency-key", "--at", "--in", "--dry-run")
-
-REPETITION_SECONDS: Final = 86_400
-"""How long the service keeps a key by default."""
 """Options that count only before NAME. After it they may be meant for slimjobs or for the job, and are refused."""
 
 PREVIEWED_ITEMS: Final = 5
@@ -139,8 +136,6 @@ def run_job(
         concurrency_key=concurrency_key,
     )
     try:
-        if at is not None and at < time.time() * 1000:  # the service's clock decides
-            _refuse_past_time(client.dry_run(name, arguments or None, key=key, **options), at, key)
         if dry_run:
             result = client.dry_run(name, arguments or None, key=key, **options)
             _print_dry_run(result, given.items if given else [], as_json)
@@ -159,14 +154,6 @@ def run_job(
         if not is_time_printed:
             print_stderr(f"{run} is due at {local_time(due, dated=True)}{note}")
     report_new_run(client, run, wait=wait, logs=logs, as_json=as_json)
-
-
-def _refuse_past_time(checked: DryRunResult, at: int, key: str | None) -> None:
-    """A command with a key may be a repetition, whose time has passed since its first try."""
-    if checked.raw.get("NotBeforePassedSeconds", 0) > (0 if key is None else REPETITION_SECONDS):
-        raise click.UsageError(
-            f"--at {local_time(at, dated=True)} has passed, so nothing was triggered. To start now, leave --at out."
-        )
 
 
 def _debounced_time(client: Client, run: RunRef, requested: int) -> tuple[int, str]:

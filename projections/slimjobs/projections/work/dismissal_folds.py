@@ -203,7 +203,7 @@ def _drop_failures(state: State, event: ScheduleDismissed | RunDismissed, dismis
     definitions = definitions_of(state, event.job)
     state.deferred_failures.drop(lambda each: each.run.run in runs or has_time(each.schedule, each.scheduled_at))
     for definition in {event.job: None, **dict.fromkeys(definitions)}:
-        failed_run_folds.give_up(state, definition, lambda entry: entry.run in runs, GivenUp.DISMISSED)
+        failed_run_folds.dismiss(state, definition, runs)
     for definition in definitions:
         outcomes = state.work.of(definition)
         _settle_outcomes(outcomes, runs, event.last_failure)

@@ -274,8 +274,7 @@ def _end_follow_ups_of_failure(state: State, name: str, of_parent: Iterable[byte
         overtaken_folds.note_needless(state, name, works, success.run)
     row = state.failed_runs.get(name)
     if row is not None:
-        positions = sorted({position for work in works for position in row.search(Field.WORK, work)})
-        _remove(state, name, positions, WorkOutcome.DONE, success.run)
+        _remove(state, name, row.find_any(works, Field.WORK), WorkOutcome.DONE, success.run)
         _drop_if_empty(state, name)
 
 
@@ -362,6 +361,12 @@ def give_up(state: State, definition: str, is_selected: Callable[[Failed], bool]
     else:
         positions = [position for position, entry in enumerate(row.entries()) if is_selected(entry)]
     _give_up_positions(state, definition, positions, reason)
+
+
+def dismiss(state: State, definition: str, last_runs: Iterable[RunId]) -> None:
+    row = state.failed_runs.get(definition)
+    if row is not None:
+        _give_up_positions(state, definition, row.find_any(last_runs, Field.RUN), GivenUp.DISMISSED)
 
 
 def expire(state: State, event: runs.FailuresExpired) -> None:

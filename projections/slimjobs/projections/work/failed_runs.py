@@ -15,7 +15,7 @@ from __future__ import annotations
 import enum
 import struct
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import starmap
 from typing import Final, NamedTuple
 
@@ -155,8 +155,12 @@ class FailedRuns(msgspec.Struct, array_like=True, gc=False):
         """The positions of the entries with this value."""
         return list(self.search(field, value))
 
+    def find_any(self, values: Iterable[bytes], *fields: Field) -> list[int]:
+        """The sorted positions of the entries that have one of these values in one of these fields."""
+        return sorted({position for value in values for field in fields for position in self.search(field, value)})
+
     def search(self, field: Field, value: bytes, *, without_doubt: bool = False) -> Iterator[int]:
-        """The same, one at a time. Searching only one byte of each entry is ten times as fast."""
+        """Like `find`, one at a time. Searching only one byte of each entry is ten times as fast."""
         last_bytes: bytes | bytearray = self.packed[field + len(value) - 1 :: ENTRY_BYTES]
         if without_doubt:  # a doubt changes the byte, so that thousands of such entries cost no step each
             doubts = self.packed[_DOUBT_OFFSET::ENTRY_BYTES]

@@ -111,6 +111,15 @@ def test_dismissal_of_work_that_a_colleague_has_done_says_so(page, served, repai
     assert not served.get(f"/runs/{run}").get("Dismissal")
 
 
+def test_dismissal_of_a_failure_whose_retry_has_failed_too_says_so(page, served):
+    [run] = fail(served, "a")
+    served.until_status("invoice", post(served, f"/runs/{run}/retry")["Id"], "Failed")
+    open_dialog(page, served, f"/invoice/{run}", re.compile("^Dismiss$"))
+    confirm(page, "Dismiss")
+    expect(page.locator(".toast")).to_contain_text("This failure of invoice is dismissed.")
+    assert missing(served) == []
+
+
 def test_dismissal_whose_response_was_lost_blames_no_colleague(page, served):
     fail(served, "a")
     dialog = open_dialog(page, served, "/invoice", "Dismiss all")

@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes.missing import dismissing
+from slimjobs.projections.work.failed_runs import FailedRuns
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import in_status, started, trigger, until
@@ -21,6 +22,7 @@ pytestmark = pytest.mark.slow
 DEFINITIONS = {
     "default": Definition(image="c:1"),
     "pay": Definition(image="a:1", backoff_limit=0, number_parallel_job=3, ttl_seconds_after_finished=600),
+    "all": Definition(group_of=("pay",)),
     "open": Definition(image="a:1", visibility=Visibility.PUBLIC),
 }
 SCHEDULE = "/job-schedules/open/acme"
@@ -202,6 +204,44 @@ async def test_work_that_was_done_meanwhile_is_not_recorded_as_dismissed(service
     body = {"Job": "pay", "Id": run} if route == "/missing/dismiss" else {}
     assert (await service.client.post(f"{route.format(run=run)}?ifVersion={version}", body)).json["Count"] == 0
     assert await service.dismissals() == []
+
+
+async def failure_that_is_no_item(service, kind):
+    """Another run stands for it in the list: its failed retry, or its group. Also returns the run to retry."""
+    if kind == "retried":
+        [run] = await service.fail("a")
+        return run, await service.end((await service.client.post(f"/runs/{run}/retry")).json["Id"], 1)
+    group = await trigger(service.client, "all", {"Items": [{"Args": ["a"]}]})
+    [item] = await service.read("/runs?job=pay")
+    await service.end(item["Id"], 1)
+    await in_status(service.client, group, "Failed")
+    return item["Id"], item["Id"]
+
+
+@pytest.mark.parametrize("kind", ["retried", "of a group"])
+@pytest.mark.parametrize("is_done", [False, True])
+async def test_dismissal_of_a_failure_that_is_no_item_says_what_it_has_done(service, kind, is_done):
+    run, last = await failure_that_is_no_item(service, kind)
+    target = f"/runs/{run}/dismiss?ifVersion={await service.version(f'/missing?job=pay&id={run}&withVersion')}"
+    if is_done:
+        await service.end((await service.client.post(f"/runs/{last}/retry")).json["Id"], 0)
+    assert [(await service.client.post(target)).json["Count"] for _ in range(2)] == [not is_done, 0]
+    assert len(await service.dismissals()) == (not is_done)
+
+
+async def test_dismissal_in_parts_does_not_unpack_the_list_for_each_item(service, monkeypatch):
+    real = FailedRuns.entries
+    passes = []
+    monkeypatch.setattr(FailedRuns, "entries", lambda *arguments: passes.append(1) or real(*arguments))
+    counts = []
+    for texts in ("a", "bcdefghi"):
+        await service.fail(*texts)
+        target = f"/queues/pay/dismiss?ifVersion={await service.version()}"
+        await service.fail(f"after {texts}")
+        passes.clear()
+        assert (await service.client.post(target)).json["Left"] == 1
+        counts.append(len(passes))
+    assert counts[0] == counts[1]
 
 
 @pytest.mark.parametrize("route", ["/queues/pay/dismiss?", "/missing/retry?job=pay&", "/runs/retry?job=pay&"])

@@ -95,7 +95,7 @@ def _of_dismissal(
     if is_gone or not isinstance(decision, Decision):
         return Decision(commands.Dismissed(count=0))
     assert isinstance(decision.result, commands.Dismissed)
-    return replace(decision, result=replace(decision.result, count=count))
+    return replace(decision, result=replace(decision.result, count=count if is_whole_list else 1))
 
 
 # A failure may be listed after its time: it may wait for a newer run. The count shows that.

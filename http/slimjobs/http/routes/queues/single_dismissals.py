@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated, Final
 
 import msgspec
@@ -9,10 +10,11 @@ import msgspec
 from slimjobs.core.configuration.readers import Field, matching_string
 from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import Dismissed, DismissRun, DismissSchedule, Seen
+from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.aliases import parse_schedule
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
@@ -114,9 +116,21 @@ async def dismiss_run(api: ApiContext, context: RequestContext, arguments: Route
     if row.status not in (HistoryStatus.FAILED, HistoryStatus.DELETED):
         refusal = errors.WrongState(run, row.status, row.reason, "only a run that has failed can be dismissed")
         return api.refusal(Reply(Index(found.index), refusal), context)
-    command = DismissRun(row.job, run, note=note, condition=arguments[IF_SEEN], **context.rights.as_fields())
+    seen = arguments[IF_SEEN]
+    # A group stands for its items in the list, so only the history knows that an item's failure is gone.
+    if seen is not None and not seen.count and await api.read_history(context, partial(_is_dealt_with, run)):
+        seen = msgspec.structs.replace(seen, count=1)
+    command = DismissRun(row.job, run, note=note, condition=seen, **context.rights.as_fields())
     reply = await send_dismissal(api, context, command)
-    return _response(api, context, arguments[IF_SEEN], ListDismissal(reply), row.job, arguments[RUN])
+    return _response(api, context, seen, ListDismissal(reply), row.job, arguments[RUN])
+
+
+def _is_dealt_with(run: RunId, history: HistoryQueries) -> bool:
+    found = history.run(run).value
+    if found is None:
+        return False
+    is_dismissed = found.dismissal and found.dismissed_while_open is not False
+    return bool(is_dismissed or found.succeeded_retry or found.made_up_by or found.settled_by)
 
 
 @group.add(

@@ -28,7 +28,7 @@ from slimjobs.core.node.configuration.files import (
     advice_about,
     texts_at,
 )
-from slimjobs.core.node.configuration.folder_watch import FolderWatch
+lazy from slimjobs.core.node.configuration.folder_watch import FolderWatch
 
 POLL_SECONDS: Final = 1.0
 

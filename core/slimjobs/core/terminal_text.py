@@ -10,6 +10,8 @@ import re
 from typing import Final
 
 _ESCAPE_SEQUENCES: Final = r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\(B"
+_TITLE_OR_LINK: Final = r"\x1b\][^\x07\x1b\n]*(?:\x1b\\)?"
+"""The `Masker` does not look across these codes (OSC), so a blank takes the place of each."""
 _CONTROL_CHARACTERS: Final = r"[\0-\x08\x0e-\x1f\x7f]"
 _CONTROL_BYTES: Final = bytes([*range(9), *range(14, 32), 127])
 _CONTINUATION_BYTES: Final = bytes(range(0x80, 0xC0))
@@ -39,5 +41,6 @@ def without_codes(output: bytes) -> bytes:
 def plain_text(output: str) -> str:
     """The visible lines, without control characters."""
     # One pass, as in the runner. A second one would also remove the sequences that the first has put together.
-    text = re.sub(f"{_ESCAPE_SEQUENCES}|{_CONTROL_CHARACTERS}", "", output)
+    codes = f"({_TITLE_OR_LINK})|{_ESCAPE_SEQUENCES}|{_CONTROL_CHARACTERS}"
+    text = re.sub(codes, lambda code: " " if code[1] else "", output)
     return "\n".join(map(visible_line, text.split("\n")))

@@ -21,7 +21,7 @@ def failing(script, **keys):
 
 
 JOBS = {
-    "dump": failing(rf"printf 'begin\n10%%\r\033[31m{MARKUP}\033[0m\007\r\n\n \n'", Visibility="Public"),
+    "dump": failing(rf"printf 'begin\n10%%\r\033[31m{MARKUP}\033[0m\033]0;title\007\r\n\n \n'", Visibility="Public"),
     "long": failing("head -c 60000 /dev/zero | tr '\\0' x", KeepFailedOutputBytes=65536),
     "silent": failing(":"),
     "item": failing("echo bad item"),

@@ -14,7 +14,7 @@ FAILING = {"Command": ["sh", "-c", rf"seq 20; printf '\033[31m{ERROR}\033[0m\n\n
 JOBS = {
     **dict.fromkeys(("Default", "import", "item"), FAILING),
     "flaky": {"Command": FAILING["Command"], "Requeue": {"Times": 1, "DelaySeconds": 3000}},
-    "bell": {"Command": ["sh", "-c", r"printf '\033]0;title\007'; exit 1"], "BackoffLimit": 0},
+    "bell": {"Command": ["sh", "-c", r"printf '\302\233locked\033]0;title\007'; exit 1"], "BackoffLimit": 0},
     "slow": {"Command": ["sleep", "600"], "ActiveDeadlineSeconds": 1},
     "absent": {"Command": ["/no/such/program"], "BackoffLimit": 0},
     "wide": {"Command": ["true"], "NumberParallelJob": 3},
@@ -97,7 +97,7 @@ def test_group_has_the_commands_and_no_output(served, lines_of):
 def test_output_cannot_control_the_terminal(served, lines_of):
     run = fail(served, "bell")
     for line in (lines_of(f"show {run}")[-3], line_after(lines_of("status", 1), run)):
-        assert ("title" in line, line.isprintable()) == (True, True)
+        assert ("locked" in line, line.isprintable()) == (True, True)
 
 
 @pytest.mark.parametrize(("job", "words"), [("import", "exit 3"), ("absent", "could not start"), ("slow", "timed out")])

@@ -184,7 +184,7 @@ def test_dismissed_failure_is_marked_unless_its_work_was_done_before(page, serve
     post(served, "/queues/dump/dismiss", {"Reason": "a ticket"})
     expect(row(page, failed).locator(".badge")).to_have_text(["Dismissed"])
     expect(row(page, failed).locator(".status.neutral")).to_have_text("Failed")
-    expect(row(page, done).locator(".badge")).to_have_count(0)
+    expect(row(page, done).locator(".badge")).to_have_text(["Work done"])
 
 
 def test_line_of_output_is_set_apart_from_the_input(page, served, runs):

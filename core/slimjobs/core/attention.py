@@ -58,7 +58,7 @@ class AttentionKind(StrEnum):
 @added(12, "late_count", "deadline", "late_schedules", "expected_end", optional=True)
 @added(12, "version", optional=True)
 @added(12, "is_resolved", optional=True)
-@added(12, "failed_runs", optional=True)
+@added(12, "failed_runs", "absent", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -117,6 +117,8 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """For an outage: none of its work is missing any more."""
     failed_runs: tuple[str, ...] = ()
     """For missing work: the ids of the latest few failed runs that no schedule owes. Their input says for whom."""
+    absent: int = 0
+    """How many of the `missing` items cannot run, because the configuration lacks their job or schedule."""
 
     @property
     def is_fault(self) -> bool:

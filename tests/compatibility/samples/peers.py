@@ -464,6 +464,7 @@ RESULTS = {
     "Dismissed/failed_runs": Dismissed(
         (AttentionEntry("RunFailed", AttentionSeverity.FAULT, "", "", failed_runs=("succxwowdgtpbq2z",)),)
     ),
+    "Dismissed/absent": Dismissed((AttentionEntry("RunFailed", AttentionSeverity.FAULT, "", "", absent=2),)),
     "Dismissed/intended": Dismissed(ATTENTION[:1]),
     "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),

@@ -196,3 +196,23 @@ def test_missing_work_of_an_absent_job_is_in_a_row_with_its_name(page):
         expect(report.locator(".last-cell .status")).to_have_class("status bad")
         expect(report.get_by_role("button")).to_have_count(0)
         assert_accessible(page)
+
+
+@pytest.mark.parametrize("keeps_job", [False, True])
+def test_work_of_an_absent_job_or_schedule_can_be_run_again_only_once_it_is_back(page, keeps_job):
+    jobs = {"report": ONCE | {"CatchUpSeconds": 86_400}, "backup": ONCE}
+    whole = {"Configurations": jobs, "Schedules": {"report": [{"Schedule": "0 2 * * *", "TimeZone": ZONE}]}}
+    with simulated(page, whole) as service:
+        service.job("report", exit_codes=[1])
+        service.advance(timedelta(hours=3))
+        for configuration, offers in (({"Configurations": jobs if keeps_job else {"backup": ONCE}}, 0), (whole, 1)):
+            service.reload(configuration)
+            service.advance(timedelta(minutes=10))
+            for view, title, names in (
+                ("", "Needs attention", ["Run again"]),
+                ("#/report", "Missing work", ["Run again", "Run all again"]),
+            ):
+                visit_at_its_time(page, service, view)
+                expect(card(page, title).get_by_role("button", name="Dismiss").first).to_be_visible()
+                for name in names:
+                    assert card(page, title).get_by_role("button", name=name).count() == offers

@@ -106,6 +106,7 @@ def missing_entry(job: str, summary: Summary, remedies: Remedies, *, with_detail
         alias=about.schedule.alias if about and about.schedule else "",
         newest_failing="" if failing is None else failing.alias or schedule_id_text(failing.schedule),
         failed_runs=tuple(_triggered_failures(summary)),
+        absent=summary.absent,
         make_up_command=repair_command(job) if is_repairable else "",
         dismiss_command=f"slimjobs dismiss {_narrowest(job, summary, remedies.kept_since)}",
     )

@@ -37,6 +37,7 @@ class ItemJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
     `MayHaveRun`: in `SimilarRun`, which has equal input and another idempotency key, or else before a restore. It is
     also set for a time from before a declared schedule without an alias got other input.
     `IsInputGone`: the history no longer has its run or parent, so only a new trigger can do the work.
+    `IsAbsent`: it cannot run, because the configuration lacks its job or schedule.
     """
 
     id: str
@@ -59,6 +60,7 @@ class ItemJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
     parameters: Mapping[str, str | None] | None = None
     similar_run: str | None = None
     is_input_gone: bool = False
+    is_absent: bool = False
 
 
 @schema_name("HeldUpJob")
@@ -81,6 +83,7 @@ class PageJson(msgspec.Struct, frozen=True, rename="pascal"):
     The first page has the totals of the selected jobs or schedule, whatever the other filters are. `Total` leaves
     out the `Paused` items, and includes the `Counted` ones.
     `Counted` items are beyond the list's bounds: they are never in `Items`, and only a dismissal ends them.
+    `Absent` items would need a run, but the configuration lacks their job or schedule.
     `HasNewerSuccess`: a newer triggered run has succeeded, so a retry would run old input after newer.
     The jobs in `HeldUp` have work that is not done either, although it is no item.
     """
@@ -92,6 +95,7 @@ class PageJson(msgspec.Struct, frozen=True, rename="pascal"):
     paused: int | None = None
     unknown: int | None = None
     counted: int | None = None
+    absent: int | None = None
     has_newer_success: bool | None = None
     held_up: Sequence[HeldUpJson] | None = None
     version: str | msgspec.UnsetType = msgspec.UNSET

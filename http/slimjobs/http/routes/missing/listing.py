@@ -14,6 +14,7 @@ from slimjobs.core.decide.commands import Seen
 from slimjobs.core.failure_words import cause_text
 from slimjobs.core.machine.attention.missing_fault import doubt_text, similar_text, skip_cause
 from slimjobs.core.machine.attention.missing_parts import scheduled_date
+from slimjobs.core.machine.stepping import VISITS_PER_JOB, StepBudget, Steps
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries
 from slimjobs.core.node.history.rendering import HistoryRunJson
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -27,7 +28,8 @@ from slimjobs.http.routes.parameters import STALE, RouteArguments
 from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.parameters import parameter_values, shown_names, visible_values
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.work.missing import Item, ItemCause
+from slimjobs.projections.state import State
+from slimjobs.projections.work.missing import Item, ItemCause, why_absent
 
 MAX_ARGS: Final = 10
 MAX_VALUE_CHARACTERS: Final = 100
@@ -66,10 +68,11 @@ async def list_page(api: ApiContext, context: RequestContext, arguments: RouteAr
     except HistoryError:  # the list is still right without them
         of_runs = {}
         gone = set()
+    absent = await reader.state(partial(_absent_ids, items))
     rows: list[ItemJson] = []
     for item in items:
         of_run = of_runs.get(_text(described_by(item)) or "", _Facts(is_gone=item.id in gone))
-        rows.append(_item_json(api, context, item, of_run))
+        rows.append(_item_json(api, context, item, of_run, is_absent=item.id in absent))
         if len(rows) % _ITEMS_PER_STEP == 0:
             await trio.lowlevel.checkpoint()
     following = cursor_text(part.after(len(part.items))) if part.has_more else None
@@ -84,6 +87,7 @@ async def list_page(api: ApiContext, context: RequestContext, arguments: RouteAr
         paused=totals.paused,
         unknown=int(totals.unknown),
         counted=totals.counted,
+        absent=totals.absent,
         has_newer_success=totals.has_newer_success,
         held_up=[HeldUpJson(*each) for each in await reader.waits()],
     )
@@ -92,6 +96,16 @@ async def list_page(api: ApiContext, context: RequestContext, arguments: RouteAr
         count = len(rows) if names_items and not part.has_more else totals.total + totals.paused
         page = msgspec.structs.replace(page, version=version_text(Seen(read_at, count)))
     return json_response(200, page, reader.read_index)
+
+
+def _absent_ids(items: Sequence[Item], state: State) -> Steps[set[str]]:
+    budget = StepBudget()
+    absent = set()
+    for item in items:
+        if why_absent(state, item):
+            absent.add(item.id)
+        yield from budget.spend(VISITS_PER_JOB)
+    return absent
 
 
 def _facts_of_runs(items: Sequence[Item], history: HistoryQueries) -> dict[str, _Facts]:
@@ -124,7 +138,7 @@ def _cut(text: str) -> str:
     return text if len(text) <= MAX_VALUE_CHARACTERS else f"{text[:MAX_VALUE_CHARACTERS]}..."
 
 
-def _item_json(api: ApiContext, context: RequestContext, item: Item, of_run: _Facts) -> ItemJson:
+def _item_json(api: ApiContext, context: RequestContext, item: Item, of_run: _Facts, *, is_absent: bool) -> ItemJson:
     schedule = item.schedule
     is_dropped = item.cause is ItemCause.FOLLOW_UP_DROPPED
     facts = of_run if schedule is None else _facts_of_schedule(api, context, schedule)
@@ -159,6 +173,7 @@ def _item_json(api: ApiContext, context: RequestContext, item: Item, of_run: _Fa
         parameters=facts.parameters,
         similar_run=_text(item.similar_run),
         is_input_gone=of_run.is_gone,
+        is_absent=is_absent,
     )
 
 

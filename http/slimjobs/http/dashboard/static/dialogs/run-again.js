@@ -65,7 +65,7 @@ const leftOut = (total, why) => total > 0 && h("p", null, `Left out: ${count(tot
  * @param {import("./dialog.js").Shown} shown
  */
 function ask(selection, counts, subject, shown) {
-  const wanted = counts.Total - counts.UnderWay - counts.Counted;
+  const wanted = counts.Total - counts.UnderWay - counts.Counted - (counts.Absent ?? 0);
   const progress = h("p", { role: "status" });
   /** @param {number} started */
   const goesOn = (started) => {
@@ -95,6 +95,7 @@ function ask(selection, counts, subject, shown) {
     leftOut(counts.UnderWay, "under way"),
     leftOut(counts.Paused, "of paused schedules"),
     leftOut(counts.Counted, "that the list only counts"),
+    leftOut(counts.Absent ?? 0, "whose job or schedule the configuration lacks"),
     counts.Unknown > 0 && h("label", { class: "check" }, box, unknown),
     progress,
   );

@@ -22,6 +22,7 @@ import { button, buttons, card, jobLink, joined, link, note, scheduleLink, statu
  * @property {boolean} MayHaveRun
  * @property {string | null} [SimilarRun] the run that may have done it, with another idempotency key
  * @property {boolean} [IsInputGone] the history has dropped its run
+ * @property {boolean} [IsAbsent] the configuration lacks its job or schedule
  * @property {number} Timestamp
  * @property {string | null} Run its last failed run
  * @property {string | null} NextRun the unfinished run that does its work
@@ -37,6 +38,7 @@ import { button, buttons, card, jobLink, joined, link, note, scheduleLink, statu
  * @property {number} Paused
  * @property {number} Unknown those that may have run: before a restore, or with another idempotency key
  * @property {number} Counted those that are beyond the list's bounds, and have no item
+ * @property {number} [Absent] those that cannot run, since the configuration lacks their job or schedule
  * @property {boolean} HasNewerSuccess
  * @property {Wait[]} [HeldUp] an older node does not tell
  *
@@ -92,8 +94,9 @@ const ownerCell = (item) =>
 function itemButtons(item) {
   const name = nameOf(item);
   const run = () => runAgain({ job: item.Job, item: item.Id }, `only this item: ${name}`);
+  const canRun = item.State !== "UnderWay" && !item.IsInputGone && !item.IsAbsent;
   return buttons(
-    item.State !== "UnderWay" && !item.IsInputGone && smallButton("Run again", `Run again: ${name}`, run),
+    canRun && smallButton("Run again", `Run again: ${name}`, run),
     smallButton("Dismiss", `Dismiss: ${name}`, () => openItemDismissal(item, name)),
   );
 }
@@ -124,7 +127,7 @@ function listButtons(list, job, schedule) {
   const total = schedule ? list.Total + list.Paused : list.Total; // a job's retry leaves paused schedules alone
   const ofSchedule = schedule && { Job: job, Schedule: schedule.Id, Alias: schedule.Alias };
   const dismiss = () => (ofSchedule ? openScheduleDismissal(ofSchedule) : openJobDismissal(job));
-  const needsRun = total > list.UnderWay + list.Counted;
+  const needsRun = total > list.UnderWay + list.Counted + (list.Absent ?? 0);
   return buttons(
     needsRun && smallButton("Run all again", "Run all again", () => runAllAgain(job, schedule?.Id)),
     total > 0 && smallButton("Dismiss all", "Dismiss all", dismiss),

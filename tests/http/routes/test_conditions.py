@@ -8,10 +8,11 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import Dismissal, Replacement
 from slimjobs.core.node.clock import SystemClock
+from slimjobs.core.node.history.api import HistoryUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
-from slimjobs.http.routes.missing import dismissing
+from slimjobs.http.routes.missing import dismissing, retrying
 from slimjobs.projections.work.failed_runs import FailedRuns
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import node_with_history
@@ -206,6 +207,24 @@ async def test_work_that_was_done_meanwhile_is_not_recorded_as_dismissed(service
     assert await service.dismissals() == []
 
 
+async def test_dismissal_that_loses_the_history_halfway_is_no_refusal(service, monkeypatch):
+    await service.fail("a", "b")
+    target = f"/queues/pay/dismiss?ifVersion={await service.version()}"
+    await service.fail("c")
+    real = dismissing.send_dismissal
+
+    async def unavailable(*_):
+        raise HistoryUnavailable("busy")
+
+    async def once(*arguments):
+        monkeypatch.setattr(dismissing, "send_dismissal", unavailable)
+        return await real(*arguments)
+
+    monkeypatch.setattr(dismissing, "send_dismissal", once)
+    assert [(await service.client.post(target)).status for _ in range(2)] == [504, 503]
+    assert len(await service.missing()) == 2
+
+
 async def failure_that_is_no_item(service, kind):
     """Another run stands for it in the list: its failed retry, or its group. Also returns the run to retry."""
     if kind == "retried":
@@ -245,7 +264,8 @@ async def test_dismissal_in_parts_does_not_unpack_the_list_for_each_item(service
 
 
 @pytest.mark.parametrize("route", ["/queues/pay/dismiss?", "/missing/retry?job=pay&", "/runs/retry?job=pay&"])
-async def test_more_items_from_before_the_read_are_refused(service, route):
+async def test_more_items_from_before_the_read_are_refused(service, monkeypatch, route):
+    monkeypatch.setattr(retrying, "MAX_REPETITIONS", 1)  # no single part has too many
     failed = await service.fail("a", "b")
     at, _ = (await service.version()).split("-")
     assert (await service.client.post(f"{route}ifVersion={at}-1")).status == 412

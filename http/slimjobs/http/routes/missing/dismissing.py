@@ -13,16 +13,15 @@ from msgspec.structs import replace
 from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import Dismissed, DismissJob, DismissRun, DismissSchedule, Seen
 from slimjobs.core.machine.attention.missing_parts import Selection
+from slimjobs.core.node.history.api import HistoryError
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.routes.common.conditions import check_count
+from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.routes.missing.selection import ListReader
 from slimjobs.projections.history.rows import NO_RUN
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
-from slimjobs.projections.work.missing import Item
 
 MAX_SINGLE_DISMISSALS: Final = 100
 """Each takes a commit, so one request dismisses only so many items one by one."""
@@ -79,42 +78,31 @@ async def dismiss_list(
         reply = await send_dismissal(api, context, command)
     if command.condition is None or not isinstance(reply.value, errors.Changed):
         return ListDismissal(reply)
-    items, has_more = await _seen_items(api, context, where, command.condition)
+    items, total = await (await _reader(api, context, where)).seen_items(command.condition, MAX_SINGLE_DISMISSALS)
     one = Seen(command.condition.at, 1)
     count = 0
     dropped = 0
-    for item in items:
-        if item.schedule is None:
-            reply = await _dismiss_run_item(api, context, item.job, item.run or NO_RUN, command.note, one)
-        else:
-            reply = await dismiss_by_id(api, context, item.job, item.id, command.note, one)
-        if isinstance(reply.value, Dismissed):
-            count += reply.value.count
-            dropped += reply.value.dropped_times
-        elif not isinstance(reply.value, errors.Changed | errors.UnknownSchedule):
-            # A refusal would say that nothing was done.
-            return ListDismissal(Reply(reply.index, errors.OutcomeUnknown()) if count else reply)
-    reader = await ListReader.open(api, context, Selection(where), stale=False)
-    totals = await reader.totals()
+    # Once an item is dismissed, a refusal would be wrong: it says that nothing was done.
+    try:
+        for item in items:
+            if item.schedule is None:
+                reply = await _dismiss_run_item(api, context, item.job, item.run or NO_RUN, command.note, one)
+            else:
+                reply = await dismiss_by_id(api, context, item.job, item.id, command.note, one)
+            if isinstance(reply.value, Dismissed):
+                count += reply.value.count
+                dropped += reply.value.dropped_times
+            elif not isinstance(reply.value, errors.Changed | errors.UnknownSchedule):
+                return ListDismissal(Reply(reply.index, errors.OutcomeUnknown()) if count else reply)
+        reader = await _reader(api, context, where)
+        totals = await reader.totals()
+    except BadRequest, HistoryError:
+        if not count:
+            raise
+        return ListDismissal(Reply(reply.index, errors.OutcomeUnknown()))
     result = Reply(Index(reader.read_index), Dismissed(dropped_times=dropped, count=count))
-    return ListDismissal(result, totals.total + totals.paused, has_more and count > 0)
+    return ListDismissal(result, totals.total + totals.paused, total > len(items) and count > 0)
 
 
-async def _seen_items(
-    api: ApiContext, context: RequestContext, where: RunFilter, seen: Seen
-) -> tuple[list[Item], bool]:
-    """The first items that the list had when it was read, and whether there are more."""
-    reader = await ListReader.open(api, context, Selection(where), stale=False)
-    items: list[Item] = []
-    total = 0
-    while True:
-        part, _ = await reader.part()
-        # A run that fails again is the same work. A schedule's item may stand for a later time by now.
-        found = [item for item in part.items if (item.since if item.schedule is None else item.at) <= seen.at]
-        total += len(found)
-        items += found[: MAX_SINGLE_DISMISSALS - len(items)]
-        if not part.has_more:
-            break
-        reader = reader._replace(selection=Selection(where, after=part.after(len(part.items))))
-    check_count(seen, total)
-    return items, total > len(items)
+async def _reader(api: ApiContext, context: RequestContext, where: RunFilter) -> ListReader:
+    return await ListReader.open(api, context, Selection(where), stale=False)

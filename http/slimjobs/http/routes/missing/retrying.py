@@ -78,7 +78,10 @@ async def retry_part(api: ApiContext, context: RequestContext, arguments: RouteA
     seen = arguments[IF_SEEN]
     if seen is not None:  # an item that has failed again is newer too, so a repeated request starts no second run
         selected = [item for item in selected if item.at <= seen.at]
-        check_count(seen, len(selected))
+        if selection.item is not None or selection.where.ids:
+            check_count(seen, len(selected))
+        elif selection.after is None:  # the version counts the whole list, not one part or filter
+            await reader.seen_items(seen)
     image_required = api.settings.orchestrator not in (None, OrchestratorKind.PROCESS)
     obstacles = await reader.state(
         partial(find_obstacles, viewer=context.rights, items=selected, image_required=image_required)

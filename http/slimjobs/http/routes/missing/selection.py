@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from slimjobs.core.decide.commands import Seen
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.attention.held_up import HeldUpWork, Wait
 from slimjobs.core.machine.attention.missing_parts import Cursor, Part, Selection, read_part, read_totals
@@ -21,6 +22,7 @@ from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import SHORT_OF_MEMORY, ApiContext, BadRequest, RequestContext
+from slimjobs.http.routes.common.conditions import check_count
 from slimjobs.http.routes.missing.forms import AFTER, ITEM
 from slimjobs.http.routes.parameters import RouteArguments, bad_request
 from slimjobs.http.routes.runs.history import MAX_IDS, run_filter
@@ -83,6 +85,27 @@ class ListReader(NamedTuple):
         )
         may_match = (item.id in gone and (where.day is None or item.instant is not None) for item in part.items)
         return part, list(map(or_, matches, may_match, strict=True))
+
+    async def seen_items(self, seen: Seen, limit: int = 0) -> tuple[list[Item], int]:
+        """The first items of the job or schedule that are as old as a version, and how many such items there are.
+
+        It refuses if they are more than the version has counted. A skip, for example, is listed after its time.
+        """
+        where = RunFilter(job=self.selection.where.job, schedule=self.selection.where.schedule)
+        selection = Selection(where)
+        items: list[Item] = []
+        total = 0
+        while True:
+            part, _ = await self._replace(selection=selection).part()
+            # A run that fails again is the same work. A schedule's item may stand for a later time by now.
+            found = [item for item in part.items if (item.since if item.schedule is None else item.at) <= seen.at]
+            total += len(found)
+            items += found[: limit - len(items)]
+            if not part.has_more:
+                break
+            selection = Selection(where, after=part.after(len(part.items)))
+        check_count(seen, total)
+        return items, total
 
     async def without_input(self, items: Sequence[Item]) -> set[str]:
         """The ids of the items whose input the history has dropped. A schedule still has that of its own items."""

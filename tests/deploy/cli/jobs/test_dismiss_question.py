@@ -72,6 +72,15 @@ def test_day_that_fails_during_the_question_stays(app, monkeypatch):
     assert days(app) == ["2030-01-02"]
 
 
+def test_terminal_is_not_asked_about_an_empty_list_and_gives_up_nothing(app, monkeypatch):
+    app.command("dismiss report")
+    real = Client.dismiss
+    monkeypatch.setattr(Client, "dismiss", lambda *args, **options: app.advance(DAY) or real(*args, **options))
+    monkeypatch.setattr("sys.stdin", Keyboard("n\n"))
+    assert "still listed: 1 item" in app.command("dismiss report").err
+    assert days(app) == ["2030-01-02"]
+
+
 def test_operator_retries_and_dismisses_only_what_it_has_read(app):
     client = Client(app.simulation.url, token=app.simulation.tokens["web"])
     version = client.missing(job="report", schedule="acme", with_version=True).version

@@ -114,7 +114,7 @@ def _dismiss_job(client: Client, job: str, reason: str | None, *, asks: bool) ->
         listed = _read_list(client, job)
     except NotFound:  # the name has no list. It may still have a failure under Default, so the service decides
         listed = _List(0, None)
-    if asks and listed.total:
+    if asks and (listed.total or listed.version is not None):
         return _ask_and_dismiss(client, job, reason, listed)
     try:
         dismissal = client.dismiss(job, reason=reason)
@@ -128,7 +128,8 @@ def _dismiss_job(client: Client, job: str, reason: str | None, *, asks: bool) ->
 
 def _ask_and_dismiss(client: Client, job: str, reason: str | None, listed: _List) -> Dismissal:
     while listed.version is not None:
-        confirm(f"Give up {counted(listed.total, 'item')} of {job}?")
+        if listed.total:
+            confirm(f"Give up {counted(listed.total, 'item')} of {job}?")
         try:
             return client.dismiss(job, reason=reason, if_version=listed.version)
         except Changed:

@@ -7,7 +7,9 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.ports import OutputMissing, OutputUnavailable
+from slimjobs.core.node.followed_output import INCOMPLETE
+from slimjobs.core.ports import OutputMissing, OutputUnavailable, Phase
+from slimjobs.core.ports.output import DISK, OutputGap
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
@@ -60,7 +62,7 @@ async def ended(service, exit_code, output):
     service.orchestrator.end(parse_run_id(run), exit_code)
     await in_status(service.operator, run, "Failed" if exit_code else "Succeeded")
     if exit_code:
-        await until(service.operator, f"/runs?id={run}&tail=1", lambda response: b"order" in response.body)
+        await until(service.operator, f"/runs?id={run}&tail=9", lambda response: b"order" in response.body)
     return run
 
 
@@ -87,6 +89,37 @@ async def test_without_pods_only_kept_ends_are_searched_and_the_rest_is_counted(
     fail_with(OutputUnavailable("the kubelet is away"))
     assert await search(service.operator) == (kept, {"Whole": 1, "Unreachable": 2})
     assert (await service.operator.get(f"/logs?grep=x&id={long}")).json["Error"] == "the kubelet is away"
+
+
+async def test_output_that_was_kept_before_a_stop_is_not_whole(service):
+    run = await started(service.operator, "report")
+    await service.operator.post(f"/runs/{run}/cancel", b"")
+    await until(service.operator, f"/runs?id={run}&tail=9", lambda response: b"order" in response.body)
+    assert await search(service.operator) == ([(run, "order 1")], {"KeptEnd": 1})
+
+
+@pytest.mark.parametrize("marker", [INCOMPLETE, OutputGap(1234, DISK).marker])
+async def test_kept_output_with_a_gap_is_not_whole_and_its_marker_is_no_match(service, marker):
+    run = await ended(service, 1, b"order 1" + marker)
+    service.orchestrator.jobs.clear()
+    assert await search(service.operator) == ([(run, "order 1")], {"KeptEnd": 1})
+    assert await search(service.operator, "grep=out") == ([], {"KeptEnd": 1})
+
+
+@pytest.mark.parametrize(
+    ("reason", "counts"), [("BackoffLimitExceeded", {"Gone": 1}), ("JobVanished", {"Gone": 1}), ("CreateRejected", {})]
+)
+async def test_run_whose_pods_came_and_went_unobserved_is_counted(service, reason, counts):
+    orchestrator = service.orchestrator
+
+    def fail_without_attempt(*_):
+        [job] = orchestrator.jobs.values()
+        orchestrator.report(replace(job, phase=Phase.FAILED, reason=reason))
+
+    orchestrator.move = fail_without_attempt
+    await in_status(service.operator, await trigger(service.operator, "report"), "Failed")
+    orchestrator.jobs.clear()
+    assert await search(service.operator) == ([], counts)
 
 
 async def test_stranger_searches_only_what_it_may_read(service):

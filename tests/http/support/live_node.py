@@ -113,8 +113,11 @@ class FakeOrchestrator(OutputFromBytes):
         """Set an object's phase and last attempt, and report its whole state. A node may see only the last report."""
         [name] = [name for name, job in self.jobs.items() if job.run == run]
         earlier = [each for each in self.jobs[name].attempts if each.number < attempt.number]
-        self.jobs[name] = msgspec.structs.replace(self.jobs[name], phase=phase, attempts=(*earlier, attempt))
-        self._send.send_nowait(ports.Changed(self.jobs[name]))
+        self.report(msgspec.structs.replace(self.jobs[name], phase=phase, attempts=(*earlier, attempt)))
+
+    def report(self, job: ports.ObservedJob) -> None:
+        self.jobs[job.name] = job
+        self._send.send_nowait(ports.Changed(job))
 
     def end(self, run: RunId, exit_code: int, detail: str = "") -> None:
         """End an object and its only attempt."""

@@ -40,6 +40,9 @@ STALL_SECONDS: Final = 30.0
 
 _BUSY: Final = Unavailable("too many searches of output are running", kind=UnavailableKind.BUSY)
 _STALLED: Final = Findings(SearchOutcome.UNAVAILABLE, error=f"its search has taken more than {STALL_SECONDS:g} s")
+_GAP_MARKER: Final = re.compile(
+    rb"\n\[\.\.\. (?:\d+ bytes left out|the rest of the output could not be read) \.\.\.\]\n"
+)
 _CURSOR: Final = re.compile(r"([0-9]{1,19})(?:-([0-9]{1,9})-([0-6])(?:-([0-9]{1,18})-([0-9]{1,19}))?)?")
 
 
@@ -198,8 +201,11 @@ async def _judge(
     if kept is None or kept.error:
         return finding.lines, Coverage.UNREACHABLE if is_unreachable else Coverage.GONE
     await trio.lowlevel.checkpoint()
-    in_kept = LineSearch(search.text, ignore_case=search.ignore_case).feed(kept.output + b"\n")
-    if not kept.truncated:
+    text, gaps = _GAP_MARKER.subn(b"\n", kept.output)
+    in_kept = LineSearch(search.text, ignore_case=search.ignore_case).feed(text + b"\n")
+    # The output of a stopped attempt is kept before the stop, so what it printed while it cleaned up may be missing.
+    may_lack_end = past.run.was_told_to_stop and past.attempt == past.run.attempts
+    if not (kept.truncated or gaps or may_lack_end):
         return in_kept, Coverage.WHOLE
     known = set(finding.lines)  # from a read that broke off
     lines = [*finding.lines, *(line for line in in_kept if line not in known)]

@@ -12,7 +12,8 @@ from slimjobs.core.node.history.queries.conditions import Conditions, Scope, of_
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array, within
 from slimjobs.eventlog.events.runs import RECOVERED, RunId
 from slimjobs.projections.history.rows import StoredRun
-from slimjobs.projections.history.views import HistoryOutput, HistoryStatus, RunFilter
+from slimjobs.projections.history.views import HistoryOutput, RunFilter
+from slimjobs.projections.queues.holds import counts_as_start
 
 
 def all_tries(tables: Tables, scope: Scope, where: RunFilter, before: int | None) -> Conditions:
@@ -73,7 +74,9 @@ def with_kept_output(
 
 def _may_have_run(row: StoredRun) -> bool:
     """Whether a run may have printed something although the history knows of no attempt."""
-    return row.status is HistoryStatus.SUCCEEDED or row.reason == RECOVERED or (row.lacks_details and row.ended_at >= 0)
+    if row.reason == RECOVERED or (row.lacks_details and row.ended_at >= 0):
+        return True
+    return any(counts_as_start(each.event) for each in row.events)
 
 
 def _lacks_items(tables: Tables, scope: Scope, where: RunFilter, group: RunId) -> bool:

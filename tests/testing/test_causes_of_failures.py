@@ -59,6 +59,17 @@ def test_timeout_also_names_the_attempt_that_had_failed():
         assert alerts(simulation).endswith("Output:\nthe table is locked")
 
 
+def test_timeout_while_the_next_attempt_waits_names_the_attempt_that_had_failed():
+    job = {"Command": ["program"], "ActiveDeadlineSeconds": 8}
+    with Simulation({"Webhooks": {"ops": WEBHOOK}, "Configurations": {"sync": job}}) as simulation:
+        simulation.job("sync", takes=1, exit_codes=[3], output="the table is locked\n")
+        simulation.client.trigger("sync")
+        simulation.advance(600)
+        cause = "attempt 1 had failed (exit 3)"
+        assert f"  timed out after 8 s: {cause}: the table is locked\n" in command(simulation, "status")
+        assert cause in alerts(simulation)
+
+
 def bill(attempt):
     customer = attempt.parameters["CUSTOMER"]
     if customer.startswith("good"):

@@ -83,7 +83,7 @@ def _shown(row: Mapping[str, Any]) -> dict[str, str | None]:
 
 def _with_deeper_cause(notification: Notification) -> Iterator[RunId]:
     def may_have_one(reason: str, attempts: int) -> bool:
-        return reason == ITEMS_FAILED or (reason == "DeadlineExceeded" and attempts > 1)
+        return reason == ITEMS_FAILED or (reason == "DeadlineExceeded" and attempts > 0)
 
     details = notification.details
     if isinstance(details, RunEnding) and may_have_one(notification.reason, details.attempts):

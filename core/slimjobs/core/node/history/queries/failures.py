@@ -35,6 +35,9 @@ MAX_TAIL_BYTES: Final = 4096
 
 MAX_INPUT_CHARACTERS: Final = 80
 
+DEADLINE_MARGIN_MS: Final = 2000
+"""Kubernetes rounds times down to seconds, so a pod that its deadline has stopped may seem to have ended earlier."""
+
 Listed = tuple[StoredRun, HistoryRunJson]
 
 
@@ -74,7 +77,7 @@ def _cause_fields(
         fields["error_run"] = item[1].id
         fields["error_attempt"] = of_item.get("error_attempt", item[0].attempts)
         fields["error_line"] = of_item.get("error_line")
-    elif (earlier := _failure_before_timeout(row)) is not None:
+    elif (earlier := _failure_before_timeout(tables, row)) is not None:
         fields["cause_detail"] = (
             f"attempt {earlier.attempt} had failed ({attempt_text(earlier.reason, earlier.exit_code)})"
         )
@@ -84,16 +87,23 @@ def _cause_fields(
     kept = _kept_output(tables, row, attempt, viewer) if attempt is not None and with_output else None
     if kept is not None and (line := error_summary(kept.output)):
         fields["error_line"] = line
-        if attempt == row.attempts:
+        if "error_run" not in fields:
             del fields["cause_detail"]  # a program that could not start has the same words in its output
     return {name: value for name, value in fields.items() if value not in ("", None)}
 
 
-def _failure_before_timeout(row: StoredRun) -> AttemptEnded | None:
+def _failure_before_timeout(tables: Tables, row: StoredRun) -> AttemptEnded | None:
+    """The latest attempt that had failed by itself. That is the last one if the time ran out before the next began."""
     if row.reason != "DeadlineExceeded":
         return None
+    declared = tables.definition(row.definition)
+    seconds = 0 if declared is None else declared.definition.active_deadline_seconds or 0
+    in_time_until = row.admitted_at + 1000 * seconds - DEADLINE_MARGIN_MS
     ends = (each.event for each in reversed(row.events) if type(each.event) is AttemptEnded)
-    return next((each for each in ends if each.attempt < row.attempts), None)
+    for ended in ends:
+        if ended.attempt < row.attempts or (ended.exit_code and ended.ended_at_ms < in_time_until):
+            return ended
+    return None
 
 
 def _item_name(item: HistoryRunJson) -> str:

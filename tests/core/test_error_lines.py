@@ -5,6 +5,7 @@ Only their folders were renamed. `errors.json` has the error of each.
 """
 
 import json
+import time
 from pathlib import Path
 
 import pytest
@@ -72,6 +73,28 @@ def test_long_message_leaves_room_for_its_cause():
     assert error_summary(output).endswith("NoSuchFileException: prices.csv")
     assert len(error_excerpt(output, 10, 3000)) <= 3000
     assert "NoSuchFileException: prices.csv" in error_excerpt(output, 10, 3000)
+
+
+def test_indented_details_of_a_message_do_not_hide_it():
+    stack = 'Traceback (most recent call last):\n  File "sync.py", line 1, in <module>\n    load()\n'
+    details = "".join(f"{name}\n  Field required\n    See the manual\n" for name in ("name", "age", "city"))
+    output = f"{stack}ValidationError: 3 errors for Customer\n{details}"
+    assert error_summary(output.encode()) == "ValidationError: 3 errors for Customer [...] See the manual"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("start", "repeated"), [(b"Try ", b"--help"), (b"thread '", b" panicked at "), (b"", b"\n"), (b"", b" x\n")]
+)
+def test_no_output_takes_much_longer_than_an_ordinary_one_of_its_size(start, repeated):
+    def seconds(start, repeated):
+        output = start + repeated * (120_000 // len(repeated)) + b"\n" + b"  at f (a.js:1:2)\n" * 300
+        began = time.process_time()
+        end_with_message(output, KEPT_BYTES)
+        return time.process_time() - began
+
+    ordinary = min(seconds(b"", b"  at f (a.js:1:2)\n") for _ in range(3))
+    assert min(seconds(start, repeated) for _ in range(3)) < 4 * ordinary
 
 
 def test_kept_output_counts_the_bytes_between_the_message_and_the_end():

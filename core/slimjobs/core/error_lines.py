@@ -15,12 +15,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from itertools import dropwhile
 from typing import Final
 
 from slimjobs.core.terminal_text import end_of_output, plain_text
 
 MAX_LINES_AFTER_STACK: Final = 5
-"""If more follow, the program has survived that exception."""
+"""If more follow, the program has survived that exception. Indented lines do not count."""
+
+MAX_STACK_LINES: Final = 8192
+"""How far back a message is looked for when an output is kept. That search holds up the node."""
 
 MAX_MESSAGE_LINES: Final = 40
 MAX_SUMMARY_CHARACTERS: Final = 300
@@ -120,10 +124,12 @@ def lacks_message(end: bytes) -> bool:
 def end_with_message(output: bytes, max_bytes: int) -> bytes:
     """At most `max_bytes` from the end of an output. If a long stack fills them, its message replaces a part of it."""
     end = end_of_output(output, max_bytes)
-    found = _find_crash(_plain_lines(output)) if end != output and lacks_message(end) else []
+    if end == output or not lacks_message(end):
+        return end
+    lines = output.split(b"\n")[-MAX_STACK_LINES:]
+    found = _find_crash(_plain_lines(b"\n".join(lines)))
     if not found:
         return end
-    lines = output.split(b"\n")
     start = max(0, found[0] - 1)  # Rust names the panic in the line before its message
     head = b"\n".join(lines[start:])[: max_bytes // 4]
     head = head.rpartition(b"\n")[0] if head.count(b"\n") > 1 else head.decode(errors="ignore").encode()
@@ -153,14 +159,14 @@ def _find_crash(lines: Sequence[str]) -> list[int]:
         return []
     python = _PYTHON_FRAME.match(lines[frame])
     margin = python["margin"] if python else ""
-    following = _with_message(lines, frame + 1)
-    while following and _WITHIN_STACK.match(lines[following[0]].removeprefix(margin)):
-        del following[0]
+    after_frame = _with_message(lines, frame + 1)
+    following = list(dropwhile(lambda each: _WITHIN_STACK.match(lines[each].removeprefix(margin)), after_frame))
     if python and following:
         message, following = following[:1], following[1:]
     else:
         message = _before_stack(lines, frame)
-    return message + following[-1:] if len(following) <= MAX_LINES_AFTER_STACK else []
+    unindented = sum(not lines[each][0].isspace() for each in following)
+    return message + following[-1:] if unindented <= MAX_LINES_AFTER_STACK else []
 
 
 def _before_stack(lines: Sequence[str], frame: int) -> list[int]:

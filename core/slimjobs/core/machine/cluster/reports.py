@@ -40,6 +40,8 @@ class ReceivedReport(msgspec.Struct, frozen=True):
     """The findings of the member's last report that had them. Most reports leave them out."""
     problems: tuple[AttentionEntry, ...]
     """The problems from the same report as `findings`."""
+    late_since_ns: int | None
+    """Since when the member's reports have seemed far behind `clock_ms`."""
 
     @property
     def checkpoint(self) -> CheckpointHash:
@@ -93,8 +95,22 @@ class MemberReports:
         findings, problems = report.findings or (), report.problems
         if report.findings is None and self.has_reported(report.sender):
             findings, problems = self.received[report.sender].findings, self.received[report.sender].problems
+        clock_ms, late_since_ns = self._clock_of(report, now)
+        self.received[report.sender] = ReceivedReport(
+            report, now.monotonic_ns, clock_ms, findings, problems, late_since_ns
+        )
+
+    # A report that has waited, for example while this node was stalled, looks as if its sender's clock were set back.
+    # Waiting reports arrive together, so only a difference that lasts for an election timeout is the clock's.
+    def _clock_of(self, report: MemberReport, now: Now) -> tuple[int, int | None]:
+        """The `clock_ms` and `late_since_ns` to store with a report."""
         clock_ms = _clock_origin_ms(report.wall_ms, now)
-        self.received[report.sender] = ReceivedReport(report, now.monotonic_ns, clock_ms, findings, problems)
+        last = self.received[report.sender] if self.has_reported(report.sender) else None
+        if last is not None and last.clock_ms - clock_ms > self._limit_ms / 2:
+            since_ns = now.monotonic_ns if last.late_since_ns is None else last.late_since_ns
+            if now.monotonic_ns - since_ns < self._settings.election_milliseconds * 1_000_000:
+                return last.clock_ms, since_ns
+        return clock_ms, None
 
     def on_runner(self, identified: RunnerIdentified, _: Now) -> None:
         """Store the id of this node's runner."""

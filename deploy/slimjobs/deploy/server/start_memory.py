@@ -10,14 +10,17 @@ import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Final
 
 import structlog
 
 from slimjobs.core.configuration.settings.settings import Settings
-from slimjobs.core.node.memory.budget import GROWTH_BYTES_PER_SECOND, anonymous_bytes, cgroup_limit
+from slimjobs.core.node.memory.budget import GROWTH_BYTES_PER_SECOND, CgroupLimit, anonymous_bytes, cgroup_limit
 from slimjobs.deploy.exits import ExitCode
 from slimjobs.deploy.server.heap import guard_bytes, trim_heap
+
+SWAP_AREAS: Final = Path("/proc/swaps")
 
 _KERNEL_BYTES: Final = 1 << 20
 """What the kernel charges to the control group for a starting node. `GUARD_BYTES` has this much to spare."""
@@ -39,21 +42,45 @@ def exiting_before_a_kill(settings: Settings) -> Iterator[threading.Event]:
     """
     done = threading.Event()
     container = cgroup_limit()
-    if container is not None and settings.max_memory_bytes != 0:
-        allowed = container.size - max(guard_bytes(settings), _KERNEL_BYTES) - _MARGIN_BYTES
+    if container is not None and settings.max_memory_bytes != 0 and not _can_swap(container):
         with suppress(RuntimeError):  # the system refuses threads; the state may still fit
-            threading.Thread(target=_watch, args=(container.size, allowed, done), daemon=True).start()
+            threading.Thread(target=_watch, args=(container.size, guard_bytes(settings), done), daemon=True).start()
     try:
         yield done
     finally:
         done.set()
 
 
-def _watch(limit: int, allowed: int, done: threading.Event) -> None:
-    while not done.wait(max((allowed - anonymous_bytes()) / GROWTH_BYTES_PER_SECOND / 4, _MIN_INTERVAL_SECONDS)):
-        if anonymous_bytes() > allowed:
+def _can_swap(container: CgroupLimit) -> bool:
+    """If so, the kernel does not kill the node at the limit. Docker and systemd allow swap by default."""
+    for name, without_swap in (("memory.swap.max", 0), ("memory.memsw.limit_in_bytes", container.size)):
+        with suppress(OSError, ValueError):  # the other version of control groups, or "max"
+            if int((container.directory / name).read_text()) <= without_swap:
+                return False
+    try:
+        return len(SWAP_AREAS.read_text().splitlines()) > 1
+    except OSError:
+        return False
+
+
+def _has_child() -> bool:
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return False
+    return True
+
+
+def _watch(limit: int, for_guard: int, done: threading.Event) -> None:
+    def free() -> int:
+        # The guard is the node's first child. It starts after the snapshot is loaded, which may use its share.
+        others = max(for_guard if _has_child() else 0, _KERNEL_BYTES)
+        return limit - others - _MARGIN_BYTES - anonymous_bytes()
+
+    while not done.wait(max((free() - for_guard) / GROWTH_BYTES_PER_SECOND / 4, _MIN_INTERVAL_SECONDS)):
+        if free() < 0:
             trim_heap()
-        if anonymous_bytes() > allowed:
+        if free() < 0:
             _log.error(
                 "this node lacks the memory to load its jobs, runs and schedules; no data is lost. Raise the limit "
                 "of its container or service",

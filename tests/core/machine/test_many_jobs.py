@@ -5,9 +5,12 @@ from functools import partial
 import pytest
 from msgspec.structs import replace
 
+from slimjobs.core.decide.commands import PausePool
 from slimjobs.core.machine.requests.queries import ShowAttention, ShowGauges, ShowStatus
 from slimjobs.core.machine.stepping import StepBudget, at_once
 from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.queues import PoolPaused
+from slimjobs.projections.runs.estimates import MIN_DURATIONS
 from tests.core.machine.support.alert_scene import AlertScene, many_jobs
 from tests.core.machine.support.turns import longest_turn
 from tests.core.machine.support.warning_scene import with_successes
@@ -59,6 +62,24 @@ def test_no_step_examines_all_jobs(scenes, query):
     """A step may filter them by a field, which takes a few lines for each. Examining one takes hundreds."""
     small, large = (max(lines_per_step(scene, query)) for scene in scenes)
     assert (large - small) / (LARGE - SMALL) < 30
+
+
+def lines_of_status_in_a_paused_pool(size):
+    """Every job has a usual duration and a queued run. The pool has room for all, so each start is estimated."""
+    scene = Scene(jobs=many_jobs(size), pools=(("all", size),))
+    for job in many_jobs(size):
+        for _ in range(MIN_DURATIONS):
+            scene.succeed(scene.trigger(job=job))
+    scene.send(PausePool(PoolPaused("all", scene.world.now.wall_ms + 1000 * HOUR, "")))
+    for job in many_jobs(size):
+        scene.trigger(job=job)
+    status = at_once(steps_of(scene, ShowStatus(True), visits=10))
+    assert len([row for each in status.definitions for row in each.queue if row.estimated_start_timestamp]) == size
+    return sum(lines_per_step(scene, ShowStatus(True)))
+
+
+def test_estimates_in_a_large_pool_grow_no_faster_than_the_jobs():
+    assert lines_of_status_in_a_paused_pool(60) < 1.1 * 4 * lines_of_status_in_a_paused_pool(15)
 
 
 def test_status_has_every_job_that_existed_when_it_began():

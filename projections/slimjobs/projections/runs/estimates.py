@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections import state as projection_state
 from slimjobs.projections.queues.order import PlaceSet, place_of
-from slimjobs.projections.queues.pools import as_restrictions
+from slimjobs.projections.queues.pools import PoolDemand, as_restrictions
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.views import Restriction, RunStatus
 
@@ -73,8 +73,15 @@ def estimated_start(state: projection_state.State, run: RunId, now_ms: int) -> i
 class StartEstimates:
     """The estimates for one queue at one time (Unix ms). They are valid until the state changes."""
 
-    def __init__(self, state: projection_state.State, queue: projection_state.Queue, now_ms: int) -> None:
+    def __init__(
+        self,
+        state: projection_state.State,
+        queue: projection_state.Queue,
+        now_ms: int,
+        demand: PoolDemand | None = None,
+    ) -> None:
         self._state, self._queue, self._now_ms = state, queue, now_ms or state.at
+        self._demand = demand or PoolDemand(state)
 
     def of(
         self, numbers: projection_state.QueuedNumbers, queued: projection_state.QueuedRun, position: int
@@ -116,7 +123,7 @@ class StartEstimates:
 
     @cached_property
     def _pools(self) -> list[Restriction] | None:
-        return as_restrictions(self._state, self._queue)
+        return as_restrictions(self._state, self._queue, self._demand)
 
     @cached_property
     def _blocked(self) -> list[PlaceSet]:

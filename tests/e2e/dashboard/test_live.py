@@ -220,8 +220,10 @@ def test_hidden_tab_makes_no_requests(start, page, served):
     expect(page.get_by_role("log")).to_contain_text(f"line {lines + 5}")
 
 
-@pytest.mark.usefixtures("no_fallback_poll")
+@pytest.mark.usefixtures("no_fallback_poll", "failing_requests")
 def test_ten_windows_share_six_connections(start, context, served):
+    failed = set()
+    context.on("response", lambda each: each.status >= 400 and failed.add((each.status, urlsplit(each.url).path)))
     # Playwright gives every page the focus. On a desktop, only one window has it.
     context.add_init_script("document.hasFocus = () => window.hasFocus === true")
     run, pages = start("counts"), [context.new_page() for _ in range(10)]
@@ -235,6 +237,7 @@ def test_ten_windows_share_six_connections(start, context, served):
     post(served, f"/runs/{run}/cancel")
     for page in pages:
         expect(page.locator(".page-header")).to_contain_text("Cancelled")
+    assert failed <= {(404, f"/job/counts/{run}")}  # it may leave the state between a page's two reads
 
 
 def test_first_load_takes_few_requests(page, served):

@@ -88,7 +88,7 @@ def assert_accessible(page):
 def test_failure_between_successes_is_red_until_it_is_dismissed_with_a_reason(page, served):
     _, failed, _ = run_for(served, "invoice", "acme", "<b>birch</b>", "acme")
     header, lines = open_overview(page, served)
-    expect(lines).to_have_text([re.compile(rf"invoice failed .+ \(exit 1\)\. {ERROR}")])
+    expect(lines).to_have_text([re.compile(rf"invoice failed .+ \(exit 1\)\. For <b>birch</b>\. {ERROR}")])
     expect(state_of(page, "invoice").locator(".status.bad")).to_have_text("Missing")
     state_of(page, "invoice").get_by_role("link").click()
     expect(column(page, "For")).to_have_text(["'<b>birch</b>'"])

@@ -109,3 +109,17 @@ def test_kept_output_counts_the_bytes_between_the_message_and_the_end():
 @pytest.mark.parametrize("max_bytes", [1, 30, 100, 500])
 def test_small_limit_holds(max_bytes):
     assert len(end_with_message(crash("go-goroutines"), max_bytes)) <= max_bytes
+
+
+@pytest.mark.parametrize(
+    ("output", "error"),
+    [
+        (b"locked\x1b]0;title\x07\n", "locked"),
+        (b"locked\n\x1b]0;title\x1b\\\n", "locked"),
+        (b"\x1b]0;never ended\nlocked\n", "locked"),
+        (b"no \x1b]8;;file:///a\x1b\\a.csv\x1b]8;;\x1b\\ here\n", "no a.csv here"),
+        (b"unmasked-sec\x1b]0;title\x07ret\n", "unmasked-sec ret"),
+    ],
+)
+def test_titles_and_links_are_left_out_without_joining_the_text_around_them(output, error):
+    assert error_summary(output) == error

@@ -14,6 +14,7 @@ INTENDED_BREAKS: dict[str, dict[str, str]] = {
         "archives: archive new --key key --json": "Skip line types that you do not know",
         "configurations: diff other.yaml --json": "Run `slimjobs dismiss JOB`",
         "failures: retry --failed --dry-run --json": "To repeat work on purpose, add `--include-retried`",
+        "history: history --csv --all-columns": "Compare `Reason` and `ExitCode` instead",
         "missing_work: changes --schedule part/lyon --json": "Add `--kind schedule`",
     },
     "python": {},

@@ -90,7 +90,8 @@ def test_notice_is_sent_daily_until_it_is_dismissed(service, cause, kind):
     assert (messages_within(service, 0.9), service.client.dismiss("report")) == ([], [])
     assert messages_within(service, 1.5) == [{"Notices": [kind]}] * 2
     listed = [each.raw for each in service.client.attention()]
-    assert [each.raw for each in service.client.dismiss("report")] == listed
+    without_versions = [{key: value for key, value in each.items() if key != "Version"} for each in listed]
+    assert [each.raw for each in service.client.dismiss("report")] == without_versions
     assert [each.raw for each in service.client.attention()] == listed
     assert messages_within(service, 7) == []
 

@@ -228,7 +228,8 @@ async def dismiss_job(api: ApiContext, context: RequestContext, arguments: Route
         return api.failure(reply, context, "The job's faults may or may not have been dismissed. Look at /attention.")
     if seen is None and not arguments[PREFERS_BODY]:
         return HttpResponse(204, b"", index=reply.index)
-    intended = [attention_json(each) for each in reply.value.intended]
+    # The leader takes a pod for an administrator, so it does not know which version the caller may see.
+    intended = [attention_json(msgspec.structs.replace(each, version="")) for each in reply.value.intended]
     result = DismissalJson(job, intended, reply.value.dropped_times or msgspec.UNSET)
     if seen is not None:
         result = msgspec.structs.replace(result, count=reply.value.count, left=left, has_more=has_more)

@@ -167,7 +167,7 @@ def test_slow_double_click_does_not_undo_a_pause(page, service):
     resume = page.get_by_role("button", name="Resume")
     click_twice_slowly(page, page.get_by_role("button", name="Pause"), resume.wait_for)
     expect(resume).to_be_disabled()
-    assert posted == ["pause"]
+    assert [each.partition("=")[0] for each in posted] == ["pause?ifVersion"]
 
 
 def test_slow_double_click_does_not_resume_the_next_queue(page, service):

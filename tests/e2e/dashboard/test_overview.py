@@ -112,7 +112,8 @@ def test_every_failure_has_its_error_and_no_request_names_many_runs(page, served
         expect(folded).to_have_count(min(20, failing - len(shown)))
         shown += folded.all_text_contents()
         attention.get_by_role("button", name="Next").dispatch_event("click")
-    assert sorted(shown) == sorted(kind.error for name, kind in kinds_by_name(200).items() if name != RECOVERED)
+    errors = [kind.error for name, kind in kinds_by_name(200).items() if name != RECOVERED]
+    assert sorted(shown) == sorted(" ".join(each.split()) for each in errors)
     assert max(len(ids.split(",")) for ids in asked) <= 50
 
 

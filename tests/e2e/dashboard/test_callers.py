@@ -82,6 +82,7 @@ def test_sign_in_names_a_setting_only_on_request(page, served):
     expect(reason).to_be_visible()
 
 
+@pytest.mark.usefixtures("failing_requests")
 def test_sign_in_shows_private_job_and_names_actor(page, served):
     urls = []
     page.on("request", lambda request: urls.append(request.url))

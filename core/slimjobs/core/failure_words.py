@@ -129,7 +129,7 @@ def error_detail(run: Row) -> str:
     """What a run of `GET /runs?tail` has beside its cause."""
     if "Cause" not in run:  # an older node has listed it
         output = plain_text(run.get("Output") or "") if output_has_error(run) else ""
-        return output.strip().expandtabs() or cause_detail(run)
+        return output.strip().rpartition("\n")[2].expandtabs() or cause_detail(run)
     return ": ".join(filter(None, (run.get("CauseDetail"), run.get("ErrorLine"))))
 
 

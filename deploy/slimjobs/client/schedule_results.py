@@ -94,7 +94,7 @@ class JobSchedule(JsonView):
     """`Api` if it was added at runtime, else what declares it, such as `Configuration`."""
 
     version = _text("Version")
-    """For `if_version`. It is empty in the list of a job's schedules."""
+    """For `if_version`."""
 
     owner = _optional_text("Owner")
     """The caller that added or last replaced it. Only administrators see it."""

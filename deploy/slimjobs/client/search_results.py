@@ -57,13 +57,6 @@ class SearchCoverage:
     def is_complete(self) -> bool:
         return self.whole == self.runs
 
-    def add(self, step: JsonObject) -> None:
-        """Count the runs of a response of `GET /logs`."""
-        self.error = self.error or step["Error"] or ""
-        for field in fields(self):
-            if count := step["Runs"].get(field.name.title().replace("_", "")):
-                setattr(self, field.name, getattr(self, field.name) + count)
-
     def __str__(self) -> str:
         parts = [f"{count:,} {reason}" for name, reason in _REASONS.items() if (count := getattr(self, name))]
         if self.error and self.unreachable:
@@ -81,3 +74,11 @@ def matches_of(step: JsonObject) -> Iterator[OutputMatch]:
         attempt = {key: value for key, value in found.items() if key != "Lines"}
         for line in found["Lines"]:
             yield OutputMatch({**attempt, "Line": line})
+
+
+def count_step(coverage: SearchCoverage, step: JsonObject) -> None:
+    """Count the runs of a response of `GET /logs`."""
+    coverage.error = coverage.error or step["Error"] or ""
+    for field in fields(coverage):
+        if count := step["Runs"].get(field.name.title().replace("_", "")):
+            setattr(coverage, field.name, getattr(coverage, field.name) + count)

@@ -41,7 +41,7 @@ from ..results import (
     WorkStatus,
     joined_retries,
 )
-from ..search_results import OutputMatch, SearchCoverage, matches_of
+from ..search_results import OutputMatch, SearchCoverage, count_step, matches_of
 from ..values import Seconds, Text
 from . import runtime
 from .base import ClientBase, conditional, key_header, log_warning
@@ -300,7 +300,7 @@ class Operations(ClientBase):
             coverage = SearchCoverage()
             with closing(search_steps(self.transport, wanted, query, on_headers, ignore_case=ignore_case)) as steps:
                 for step in steps:
-                    coverage.add(step)
+                    count_step(coverage, step)
                     yield from matches_of(step)
             if coverage.is_complete:
                 return

@@ -17,7 +17,7 @@ import click
 
 from slimjobs.client import ClientError
 from slimjobs.client.blocking.output_search import search_steps
-from slimjobs.client.search_results import OutputMatch, SearchCoverage, matches_of
+from slimjobs.client.search_results import OutputMatch, SearchCoverage, count_step, matches_of
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter, RunOptions, run_filter, with_patterns
 from slimjobs.deploy.cli.arguments.options import RUN_ID
 from slimjobs.deploy.cli.client import command_error, connect, print_warning
@@ -133,7 +133,7 @@ def _matches(
 ) -> Iterator[OutputMatch]:
     transport = source.client.transport
     for step in search_steps(transport, grep.text, filters, source.read_headers, ignore_case=grep.ignore_case):
-        coverage.add(step)
+        count_step(coverage, step)
         if step["Found"] and sys.stdout.isatty():
             clear_progress()
         yield from matches_of(step)

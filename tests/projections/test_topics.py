@@ -68,6 +68,7 @@ def test_every_part_of_the_state_is_saved_or_rebuilt():
         "jobs",
         "largest_input",
         "last_quiet",
+        "listings",
         "named",
         "needed",
         "notification_bytes",

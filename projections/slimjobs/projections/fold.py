@@ -53,6 +53,7 @@ def begin_record(state: State, index: Index, at: int) -> None:
     """Starts a record with this index and time."""
     if at - state.at >= QUIET_MS and state.at:
         _note_quiet(state, at)
+    state.listings.begin_record(index, state.at)
     state.index = index
     state.at = at
     if at >= state.keys.next_expiry:

@@ -211,6 +211,7 @@ def _restore(frames: Iterable[bytes], skipped_tables: Container[int]) -> State:
     for job in state.jobs.values():
         job.admitted = dict(sorted(job.admitted.items()))
     state.restored_from = state.index, hashed.digest
+    state.listings.forget_before(state.index)
     return state
 
 

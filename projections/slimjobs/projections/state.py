@@ -55,6 +55,7 @@ from slimjobs.projections.schedules.tables import Schedule, Schedules
 from slimjobs.projections.views import Restriction, RunStatus
 from slimjobs.projections.work.failed_runs import FailedRuns, Overtaken
 from slimjobs.projections.work.given_up import GivenUp, GivenUpWork
+from slimjobs.projections.work.listings import Listings
 from slimjobs.projections.work.outages import Outage
 from slimjobs.projections.work.outcomes import OutcomeTable
 from slimjobs.projections.work.owed import OwedTable
@@ -684,6 +685,7 @@ class State:
     - `failed_due_times`, `failed_items`: for the deadlines of failed work (see `work.due_times`, `work.failed_items`)
     - `overtaken`: the unfinished runs whose work a success has done, or may have (see `work.overtaken_folds`)
     - `work_indexes`: a cache of the work of unfinished runs (see `work.work_index`)
+    - `listings`: when jobs have got missing work (see `work.listings`). No fold may depend on it
     - `failed_names`: the digest of each name that has failed under `Default` (see `work.failed_names`)
     - `removed_times`: the missing times of declared schedules that are gone, by job (see `work.removed_times`)
     - `dismissed_runs`: the queued runs that a dismissal or a success has made needless. The leader cancels them
@@ -761,6 +763,7 @@ class State:
         self.failed_items: dict[str, bytes] = {}
         self.overtaken: dict[RunId, Overtaken] = {}
         self.work_indexes = WorkIndexes()
+        self.listings = Listings()
         self.failed_names: dict[str, bytes] = {}
         self.given_up: dict[str, GivenUpWork] = {}
         self.removed_times: dict[str, RemovedTimes] = {}

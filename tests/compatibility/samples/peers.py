@@ -408,7 +408,7 @@ REQUESTS = {
     "DismissJob/notices": DismissJob("fib", internal=True, only_notices=True),
     "DismissRun/listed": DismissRun("fib", RUN, True, only_if_listed=True),
     "DismissSchedule/instant": DismissSchedule("fib", SCHEDULE, True, instant=AT),
-    "DismissJob/condition": DismissJob("fib", internal=True, condition=Seen(AT, 3)),
+    "DismissJob/condition": DismissJob("fib", internal=True, condition=Seen(AT, 3, 7)),
     "DismissSchedule/condition": DismissSchedule("fib", SCHEDULE, True, condition=Seen(AT, 3)),
     "DismissRun/condition": DismissRun("fib", RUN, True, repeated=True, condition=Seen(AT, 1)),
     "RestrictQueue/condition": RestrictQueue(QueueResumed("fib"), condition=Condition("none")),

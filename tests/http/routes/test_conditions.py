@@ -7,12 +7,14 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import Dismissal, Replacement
+from slimjobs.core.machine.inputs import Now
 from slimjobs.core.node.clock import SystemClock
 from slimjobs.core.node.history.api import HistoryUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes.missing import dismissing, retrying
+from slimjobs.projections.work import failed_run_folds
 from slimjobs.projections.work.failed_runs import FailedRuns
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import node_with_history
@@ -21,12 +23,21 @@ from tests.http.support.runs import in_status, started, trigger, until
 pytestmark = pytest.mark.slow
 
 DEFINITIONS = {
-    "default": Definition(image="c:1"),
+    "default": Definition(image="c:1", number_parallel_job=2),
     "pay": Definition(image="a:1", backoff_limit=0, number_parallel_job=3, ttl_seconds_after_finished=600),
+    "days": Definition(image="a:1", backoff_limit=0, number_parallel_job=3, catch_up_seconds=3600),
     "all": Definition(group_of=("pay",)),
     "open": Definition(image="a:1", visibility=Visibility.PUBLIC),
 }
 SCHEDULE = "/job-schedules/open/acme"
+
+
+class StoppableClock(SystemClock):
+    stopped_at = None
+
+    def now(self):
+        now = super().now()
+        return now if self.stopped_at is None else Now(self.stopped_at, now.monotonic_ns)
 
 
 class Service:
@@ -64,9 +75,14 @@ class Service:
 
 
 @pytest.fixture
-async def service(tmp_path, orchestrator):
+async def clock():
+    return StoppableClock()
+
+
+@pytest.fixture
+async def service(tmp_path, orchestrator, clock):
     async with (
-        node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as node,
+        node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator, clock) as node,
         running(node, ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as client,
     ):
         yield Service(node, client, orchestrator)
@@ -267,10 +283,63 @@ async def test_dismissal_in_parts_does_not_unpack_the_list_for_each_item(service
 async def test_more_items_from_before_the_read_are_refused(service, monkeypatch, route):
     monkeypatch.setattr(retrying, "MAX_REPETITIONS", 1)  # no single part has too many
     failed = await service.fail("a", "b")
-    at, _ = (await service.version()).split("-")
-    assert (await service.client.post(f"{route}ifVersion={at}-1")).status == 412
+    version = (await service.version()).replace("-2", "-1", 1)
+    assert (await service.client.post(f"{route}ifVersion={version}")).status == 412
     assert await service.missing() == failed
     assert len(await service.read("/runs")) == 2
+
+
+async def unfinished_runs(service, clock, job):
+    """Two of them. The clock stands still, so their failures will have the time of any version that is read."""
+    clock.stopped_at = clock.now().wall_ms
+    if job != "days":
+        return [await started(service.client, job, {"Args": [text]}) for text in "ab"]
+    await service.send("PUT", "/job-schedules/days/acme", {"Schedule": "* * * * *"})
+    for count in (1, 2):
+        clock.stopped_at += 60_000
+        await trigger(service.client, "open")  # wakes the leader
+        await until(service.client, "/runs?job=days", lambda runs, count=count: len(runs.json) == count)
+    return [each["Id"] for each in await service.read("/runs?job=days")]
+
+
+@pytest.mark.parametrize(
+    ("job", "route"),
+    [
+        ("pay", "/queues/pay/dismiss?"),
+        ("undefined", "/queues/undefined/dismiss?"),
+        ("days", "/queues/days/dismiss?"),
+        ("days", "/job-schedules/days/acme/dismiss?"),
+        ("pay", "/missing/retry?job=pay&"),
+        ("days", "/missing/retry?job=days&"),
+    ],
+)
+async def test_unseen_item_does_not_pass_for_one_that_has_left(service, clock, job, route):
+    seen, unseen = await unfinished_runs(service, clock, job)
+    await service.end(seen, 1)
+    page = await service.read(f"/missing?job={job}&withVersion")
+    await service.send("POST", "/missing/dismiss", {"Job": job, "Id": page["Items"][0]["Id"]})
+    await service.end(unseen, 1)
+    assert (await service.client.post(f"{route}ifVersion={page['Version']}")).status == 412
+    again = await service.read(f"/missing?job={job}&withVersion")
+    assert [(each["Run"], each["State"]) for each in again["Items"]] == [(unseen, "Missing")]
+    done = (await service.client.post(f"{route}ifVersion={again['Version']}")).json
+    assert done["Started" if "retry" in route else "Count"] == 1
+
+
+async def test_later_part_of_a_dismissal_spares_an_unseen_item(service, monkeypatch):
+    monkeypatch.setattr(dismissing, "MAX_SINGLE_DISMISSALS", 1)
+    unseen = await started(service.client, "pay", {"Args": ["c"]})
+    await service.fail("a", "b")
+    page = await service.read("/missing?job=pay&withVersion")
+    target = f"/queues/pay/dismiss?ifVersion={await service.version()}"
+    await service.fail("d")
+    assert (await service.client.post(target)).json["HasMore"]
+    real = failed_run_folds.new_entry
+    at = int(page["Version"].split("-")[0])
+    monkeypatch.setattr(failed_run_folds, "new_entry", lambda work, run, _, age: real(work, run, at, age))
+    await service.end(unseen, 1)  # as if it had waited for a newer run
+    assert (await service.client.post(target)).status == 412
+    assert unseen in await service.missing()
 
 
 @pytest.mark.parametrize(

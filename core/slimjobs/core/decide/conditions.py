@@ -23,7 +23,7 @@ from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.schedules.listing import shown_parameters
 from slimjobs.projections.state import State
 from slimjobs.projections.work.folds import removed_times_of_dismissed, schedules_of_dismissed
-from slimjobs.projections.work.missing import Summary, summary_of_schedule
+from slimjobs.projections.work.missing import items_of_schedule, summary_of_schedule
 
 _NEWER_WORK = Changed("The missing work has changed since it was read; nothing was dismissed.")
 
@@ -76,17 +76,25 @@ def _of_dismissal(
     )
     if not (isinstance(decision, Decision) or (isinstance(decision, UnknownRun | NotPossible) and not is_whole_list)):
         return decision
+    listings = ctx.state.listings
     if isinstance(command, commands.DismissJob):
         summary = ctx.leader.missing_work(command.job, command.rights)
-        is_as_seen = _is_within(summary, seen) and not _covers_other_names(ctx.state, command.job)
+        is_as_seen = not (listings.has_any(command.job, seen.index) or _covers_other_names(ctx.state, command.job))
         count = summary.total + summary.paused
     elif isinstance(command, commands.DismissSchedule) and is_whole_list:
-        summary = summary_of_schedule(ctx.state, ctx.state.schedules.by_id[command.schedule])
-        is_as_seen = _is_within(summary, seen)
+        schedule = ctx.state.schedules.by_id[command.schedule]
+        summary = summary_of_schedule(ctx.state, schedule)
+        items = filter(None, (summary.last_failure, *items_of_schedule(ctx.state, schedule)))
+        has_newer = any(item.at > seen.at for item in items)
+        if summary.counted or summary.paused_counted:  # these have no times to compare
+            has_newer = has_newer or listings.has_any(schedule.job, seen.index)
+        is_as_seen = not (has_newer or listings.has_backdated(schedule.job, seen.index, seen.at))
         count = summary.total + summary.paused
     else:  # a later failure of the same work is the same item
         is_as_seen = True
         count = int(is_listed(ctx.state, command))
+    if is_whole_list and count > seen.count:  # a new configuration may split one item into many
+        is_as_seen = False
     is_gone = seen.count > 0 and count == 0
     if command.repeated and (is_gone or not is_as_seen):
         return OutcomeUnknown()
@@ -96,12 +104,6 @@ def _of_dismissal(
         return Decision(commands.Dismissed(count=0))
     assert isinstance(decision.result, commands.Dismissed)
     return replace(decision, result=replace(decision.result, count=count if is_whole_list else 1))
-
-
-# A failure may be listed after its time: it may wait for a newer run. The count shows that.
-def _is_within(summary: Summary, seen: commands.Seen) -> bool:
-    newest = filter(None, (summary.newest, summary.last_failure))
-    return summary.total + summary.paused <= seen.count and all(item.at <= seen.at for item in newest)
 
 
 def _covers_other_names(state: State, job: str) -> bool:

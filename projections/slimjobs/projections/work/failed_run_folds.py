@@ -143,6 +143,8 @@ def _note_dropped(state: State, event: runs.FollowUpDropped, parent: RunEnqueued
 def _join(state: State, name: str, work: RunWork, new: Failed) -> None:
     """The new entry replaces that of the same work."""
     row = state.failed_runs.setdefault(name, FailedRuns())
+    for job in dict.fromkeys((name, work.event.job)):
+        state.listings.note(job, new.at)
     if state.level < ONCE_LEVEL and work.event.owner == NOTIFICATION_OWNER:
         new = new._replace(ends_with_any_success=True)
     done = done_by(state, row, work, ANY_ADMISSION if state.level < ONCE_LEVEL else new.admission)
@@ -188,6 +190,7 @@ def take_over_from_default(state: State, name: str) -> None:
     moved = [each for each, work in works if not unfinished_work.runs_with_work(state, DEFAULT_DEFINITION, work)]
     for position in moved:
         state.failed_runs.setdefault(name, FailedRuns()).add(shared.at(position))
+        state.listings.note(name, shared.at(position).since)
         due_times.move_entry(state, DEFAULT_DEFINITION, name, shared.at(position))
     given_up_folds.note_under_default(state, {shared.at(each).name for each in moved})
     shared.remove(moved)

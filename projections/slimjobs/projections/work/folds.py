@@ -113,6 +113,7 @@ def _note_recorded(state: State, _: FailureUnlisted) -> None:
 
 
 def _reset_clock(state: State, at: int) -> None:
+    state.listings.forget_before(state.index)
     intended.reset_clock(state, at)
     last_outcomes.reset_clock(state, at)
     outage_folds.reset_clock(state, at)

@@ -24,6 +24,8 @@ def note_removal(state: State, schedule: Schedule) -> bool:
 
 
 def row_of(state: State, job: str) -> RemovedTimes:
+    """The job's row, to which the caller adds."""
+    state.listings.note(job)
     return state.removed_times.setdefault(job, RemovedTimes())
 
 
@@ -59,7 +61,7 @@ def note_end(state: State, run: RunId, *, is_missing: bool, reason: GivenUp | No
     row = state.removed_times[job]
     ended = row.runs.pop(run)
     if is_missing and not ended.is_counted:
-        row.add(ended.instant, ended.instant, 1)
+        row_of(state, job).add(ended.instant, ended.instant, 1)
     elif ended.is_counted and not is_missing:
         row.total -= 1
         if reason is not None:

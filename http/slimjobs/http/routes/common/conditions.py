@@ -4,7 +4,8 @@ It is no `If-Match` header, because a node of release 0.11.0 would ignore that. 
 
 The version of a single value is a digest (`core.versions`). The version of a set, such as `1803967200000-3`, has the
 log's time at the read and the number of members. What has joined the set since is left alone, so a busy job does not
-make the request fail.
+make the request fail. The version of missing work also has the log's index, because an item may be listed after its
+time (see `work.listings`).
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.views import ScheduleRow
 
 _OF_VALUE: Final = "^(none|[0-9a-f]{16})$"
-_OF_SET: Final = "^[0-9]{1,15}-[0-9]{1,15}$"
+_OF_SET: Final = "^[0-9]{1,15}-[0-9]{1,15}(-[0-9]{1,15})?$"
 
 IF_VERSION: Final[Parameter[str | None]] = Parameter(
     name="ifVersion",
@@ -68,7 +69,7 @@ def with_version(api: ApiContext, rendered: ScheduleJson, row: ScheduleRow, view
 
 
 def version_text(seen: Seen) -> str:
-    return f"{seen.at}-{seen.count}"
+    return f"{seen.at}-{seen.count}-{seen.index}" if seen.index else f"{seen.at}-{seen.count}"
 
 
 def check_count(seen: Seen | None, count: int) -> None:
@@ -77,15 +78,15 @@ def check_count(seen: Seen | None, count: int) -> None:
         raise BadRequest(Changed(f"The request would act on {count:,} instead of {seen.count:,}; nothing was done."))
 
 
-async def log_time(api: ApiContext, read_index: int | None = None) -> int:
-    """The time of the latest record (Unix ms). No later record has an earlier one. Raises BadRequest."""
+async def latest_record(api: ApiContext, read_index: int | None = None) -> Seen:
+    """The version of an empty set. No later record has an earlier time. Raises BadRequest."""
 
-    def read(state: State) -> Steps[int]:
+    def read(state: State) -> Steps[Seen]:
         yield from ()
-        return state.at
+        return Seen(state.at, 0, state.index)
 
     index = await api.service.read_index() if read_index is None else read_index
-    at = index if isinstance(index, Refusal) else await api.service.read_in_steps(read, index)
-    if isinstance(at, Refusal):
-        raise BadRequest(at)
-    return at
+    seen = index if isinstance(index, Refusal) else await api.service.read_in_steps(read, index)
+    if isinstance(seen, Refusal):
+        raise BadRequest(seen)
+    return seen

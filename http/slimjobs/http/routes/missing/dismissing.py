@@ -79,7 +79,7 @@ async def dismiss_list(
     if command.condition is None or not isinstance(reply.value, errors.Changed):
         return ListDismissal(reply)
     items, total = await (await _reader(api, context, where)).seen_items(command.condition, MAX_SINGLE_DISMISSALS)
-    one = Seen(command.condition.at, 1)
+    one = replace(command.condition, count=1)
     count = 0
     dropped = 0
     # Once an item is dismissed, a refusal would be wrong: it says that nothing was done.

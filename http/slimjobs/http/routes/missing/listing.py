@@ -10,7 +10,6 @@ from typing import Any, Final, NamedTuple
 import msgspec
 import trio
 
-from slimjobs.core.decide.commands import Seen
 from slimjobs.core.failure_words import cause_text
 from slimjobs.core.machine.attention.missing_fault import doubt_text, similar_text, skip_cause
 from slimjobs.core.machine.attention.missing_parts import scheduled_date
@@ -21,7 +20,7 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response
-from slimjobs.http.routes.common.conditions import WITH_VERSION, log_time, version_text
+from slimjobs.http.routes.common.conditions import WITH_VERSION, latest_record, version_text
 from slimjobs.http.routes.missing.forms import LIMIT, HeldUpJson, ItemJson, PageJson
 from slimjobs.http.routes.missing.selection import ListReader, cursor_text, described_by, rows_of, selection_of
 from slimjobs.http.routes.parameters import STALE, RouteArguments
@@ -59,7 +58,7 @@ class _Facts(NamedTuple):
 async def list_page(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     selection = selection_of(arguments)._replace(limit=arguments[LIMIT])
     reader = await ListReader.open(api, context, selection, stale=arguments[STALE])
-    read_at = await log_time(api, reader.read_index) if arguments[WITH_VERSION] else None
+    seen = await latest_record(api, reader.read_index) if arguments[WITH_VERSION] else None
     part, is_selected = await reader.part()
     items = list(compress(part.items, is_selected))
     try:
@@ -91,10 +90,10 @@ async def list_page(api: ApiContext, context: RequestContext, arguments: RouteAr
         has_newer_success=totals.has_newer_success,
         held_up=[HeldUpJson(*each) for each in await reader.waits()],
     )
-    if read_at is not None:
+    if seen is not None:
         names_items = selection.item is not None or bool(selection.where.ids)
         count = len(rows) if names_items and not part.has_more else totals.total + totals.paused
-        page = msgspec.structs.replace(page, version=version_text(Seen(read_at, count)))
+        page = msgspec.structs.replace(page, version=version_text(msgspec.structs.replace(seen, count=count)))
     return json_response(200, page, reader.read_index)
 
 

@@ -82,6 +82,8 @@ async def retry_part(api: ApiContext, context: RequestContext, arguments: RouteA
             check_count(seen, len(selected))
         elif selection.after is None:  # the version counts the whole list, not one part or filter
             await reader.seen_items(seen)
+        if selected:
+            await reader.check_backdated(seen)
     image_required = api.settings.orchestrator not in (None, OrchestratorKind.PROCESS)
     obstacles = await reader.state(
         partial(find_obstacles, viewer=context.rights, items=selected, image_required=image_required)

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import Seen
-from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.errors import Changed, Refusal
 from slimjobs.core.machine.attention.held_up import HeldUpWork, Wait
 from slimjobs.core.machine.attention.missing_parts import Cursor, Part, Selection, read_part, read_totals
 from slimjobs.core.machine.stepping import StepBudget, Steps
@@ -29,6 +29,8 @@ from slimjobs.http.routes.runs.history import MAX_IDS, run_filter
 from slimjobs.projections.history.views import RunExtras, RunFilter
 from slimjobs.projections.state import State
 from slimjobs.projections.work.missing import Item, ItemCause, Summary
+
+_UNSEEN: Final = Changed("The missing work has changed since it was read; nothing was done.")
 
 _ID: Final = "((?:[0-9a-f]{20})?)"
 _CURSOR: Final = re.compile(f"([a-z0-9._-]*)~{_ID}~([0-9]{{1,19}})~{_ID}~([0-9]{{1,15}})")
@@ -89,7 +91,7 @@ class ListReader(NamedTuple):
     async def seen_items(self, seen: Seen, limit: int = 0) -> tuple[list[Item], int]:
         """The first items of the job or schedule that are as old as a version, and how many such items there are.
 
-        It refuses if they are more than the version has counted. A skip, for example, is listed after its time.
+        It refuses if one may be unseen, or if they are more than the version has counted.
         """
         where = RunFilter(job=self.selection.where.job, schedule=self.selection.where.schedule)
         selection = Selection(where)
@@ -105,7 +107,20 @@ class ListReader(NamedTuple):
                 break
             selection = Selection(where, after=part.after(len(part.items)))
         check_count(seen, total)
+        if total:
+            await self.check_backdated(seen)
         return items, total
+
+    async def check_backdated(self, seen: Seen) -> None:
+        """Refuses if an item that is as old as a version may have been listed since. Call it after reading them."""
+        job = self.selection.where.job
+        assert job is not None
+
+        def check(state: State) -> Steps[Changed | None]:
+            yield from ()
+            return _UNSEEN if state.listings.has_backdated(job, seen.index, seen.at) else None
+
+        await self.state(check)
 
     async def without_input(self, items: Sequence[Item]) -> set[str]:
         """The ids of the items whose input the history has dropped. A schedule still has that of its own items."""

@@ -13,7 +13,7 @@ from slimjobs.core.decide.runs.retries import ENDED
 from slimjobs.http.context import ApiContext, BadRequest
 from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import problems_of_unexpected_body
-from slimjobs.http.routes.common.conditions import IF_SEEN, WITH_VERSION, log_time, version_text
+from slimjobs.http.routes.common.conditions import IF_SEEN, WITH_VERSION, latest_record, version_text
 from slimjobs.http.routes.common.idempotency import key_problems
 from slimjobs.http.routes.parameters import RouteArguments, bad_request, switch
 from slimjobs.http.routes.runs.history import (
@@ -84,7 +84,7 @@ async def selection_time(api: ApiContext, arguments: RouteArguments) -> int | No
     seen = arguments[IF_SEEN]
     if seen is not None:
         return seen.at
-    return await log_time(api) if arguments[WITH_VERSION] else None
+    return (await latest_record(api)).at if arguments[WITH_VERSION] else None
 
 
 def dry_run_json(counts: CountJson, arguments: RouteArguments, at: int | None) -> CountJson:

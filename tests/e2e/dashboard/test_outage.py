@@ -160,7 +160,7 @@ def test_job_is_not_dismissed_in_place_of_a_schedule(page, morning, status, deta
         posted.append(route.request.url)
         route.fulfill(status=status, json={"detail": detail})
 
-    page.route(re.compile("/dismiss$"), refuse)
+    page.route(re.compile(r"/dismiss\?"), refuse)
     visit_at_its_time(page, morning, "#/db-dump")
     card(page, "Missing work").get_by_role("link", name="Schedule").click()
     expect(card(page, "Past runs")).to_be_visible()

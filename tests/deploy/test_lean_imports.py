@@ -38,6 +38,7 @@ def test_node_loads_no_unused_libraries() -> None:
     assert done.stdout.split() == []
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("commands", "unused"),
     [

@@ -120,6 +120,7 @@ async def test_values_are_compared_by_the_type_of_their_job(node, clients):
             assert await found(client, f"X={value}") == runs, value
 
 
+@pytest.mark.slow
 async def test_text_matches_only_as_a_whole(node, clients):
     await configure(node, smoke=job(ID=SHOWN, PID=SHOWN), other=job(id=SHOWN))
     texts = ("acme", "Acme", "acme ", "acme,globex", "globex", "", "a=b", "Straße", "STRASSE", "%", "' OR 1", "a&b+c")

@@ -247,6 +247,7 @@ async def test_hidden_run_is_not_denied_and_looks_like_a_missing_one(clients):
         assert "may see" not in (await clients.operate_all.get(path.format(missing))).json["detail"]
 
 
+@pytest.mark.slow
 async def test_tail_shows_each_caller_what_the_routes_of_single_runs_do(clients, node, orchestrator):
     orchestrator.written = b"it broke\n"
     of_jobs = [await trigger(clients.admin, job) for job in ("smoke", "deployer", "open")]

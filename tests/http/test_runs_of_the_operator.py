@@ -99,6 +99,7 @@ async def is_open(service, run):
     return {200: True, 403: False}[(await service.stranger.get(f"/runs/{run}/logs")).status]
 
 
+@pytest.mark.slow
 @for_each_caller
 async def test_stranger_reads_only_what_a_strangers_run_wrote(service, caller):
     run = await started(getattr(service, caller), "report")

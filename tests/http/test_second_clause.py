@@ -81,6 +81,7 @@ async def test_it_confirms_concurrency_keys_only_of_the_jobs_that_it_operates(tm
         assert (await team.get("/runs?concurrencyKey=acme&job=payroll")).status == 403
 
 
+@pytest.mark.slow
 async def test_trigger_keeps_its_own_runs_and_sees_no_others_of_that_job(tmp_path, orchestrator):
     async with clients_of(tmp_path, orchestrator) as clients:
         team = clients.trigger_and_read

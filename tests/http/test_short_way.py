@@ -182,6 +182,7 @@ def found_by_quart(urls, method, path):
     return name, dict(values)
 
 
+@pytest.mark.slow
 def test_routes_are_found_as_in_the_url_map_of_quart():
     urls = framework._url_map().bind("")
     odd = ["", "x", "X", ".", "x\n", "cancel\n", "%2F", "{id}"]

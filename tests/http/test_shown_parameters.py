@@ -116,6 +116,7 @@ async def test_removed_job_hides_its_values_although_default_has_the_key(node, c
     await assert_shown(clients, await trigger(clients.admin, "smoke", BODY), "CUSTOMER")
 
 
+@pytest.mark.slow
 async def test_search_covers_exactly_the_shown_values(node, clients):
     shown = {"Shown": True}
     declared = {"A": {}, "ID": shown, "PID": {}, "REGION": shown | {"Default": 'Sü"d'}, "UNSET": shown}
@@ -158,6 +159,7 @@ async def test_follow_up_and_its_next_try_hide_what_the_parent_hides(node, clien
     await assert_shown(clients, (await end(clients, orchestrator, follow_up["Id"], 1))["RequeuedAs"], "CUSTOMER")
 
 
+@pytest.mark.slow
 async def test_item_hides_what_it_inherits_hidden_also_in_a_retry(node, clients, orchestrator):
     smoke = job("CUSTOMER", "FILE")
     await configure(node, smoke=smoke, batch={"GroupOf": ["smoke"], "Parameters": parameters("CUSTOMER")})

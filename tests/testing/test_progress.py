@@ -1,5 +1,7 @@
 """The progress of simulated attempts, tries and groups."""
 
+import pytest
+
 from slimjobs.testing import AttemptOutcome, Simulation
 
 JOBS = {
@@ -24,6 +26,7 @@ def test_each_try_reports_its_last_percentage_while_it_runs():
     assert seen == [(40, "two"), (None, None), (5, "again"), (None, None)]
 
 
+@pytest.mark.slow
 def test_finished_bar_of_a_library_leaves_the_report_of_the_job():
     bar = "\rweights:   0%|    | 0/3 [00:00<?, ?it/s]\rweights: 100%|####| 3/3 [00:02<00:00,  1.50it/s]\n"
     with Simulation({"Configurations": JOBS}) as simulation:
@@ -33,6 +36,7 @@ def test_finished_bar_of_a_library_leaves_the_report_of_the_job():
         assert progress(simulation, run) == (5.5, "Aufnahme")
 
 
+@pytest.mark.slow
 def test_group_reports_its_ended_items():
     with Simulation({"Configurations": JOBS}) as simulation:
         simulation.job("convert", takes=10, output="90%\n")

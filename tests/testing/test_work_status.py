@@ -37,6 +37,7 @@ def test_wait_moves_to_the_end_of_the_last_try():
         assert get(simulation.client, f"/runs/{group.id}/status?wait=1")["Status"] == "Succeeded"
 
 
+@pytest.mark.slow
 def test_timeout_covers_all_tries_and_waits_add_up_to_the_horizon():
     with Simulation({"Configurations": JOBS}, timeouts=True, horizon=150) as simulation:
         simulation.job("flaky", takes=20, exit_codes=[1])
@@ -55,6 +56,7 @@ def test_timeout_covers_all_tries_and_waits_add_up_to_the_horizon():
         assert (simulation.now - began).total_seconds() == 20 + 150
 
 
+@pytest.mark.slow
 def test_trigger_token_is_led_only_to_its_own_runs():
     with Simulation({"Configurations": JOBS}, tokens={"shop": "trigger index"}) as simulation:
         admin, shop = simulation.client, Client(simulation.url, token=simulation.tokens["shop"])
@@ -65,6 +67,7 @@ def test_trigger_token_is_led_only_to_its_own_runs():
         assert [each["ReplacedBy"] for each in get(shop, target)] == [ids[1], None]
 
 
+@pytest.mark.slow
 def test_client_says_why_work_waits_and_how_its_attempt_ended():
     with Simulation({"Configurations": JOBS}) as simulation:
         simulation.job("index", takes=60, exit_codes=[0])

@@ -416,6 +416,7 @@ trees = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.sampled_from(["Configurations", "schedules", "Dependencies"]), trees) | trees)
 def test_any_json_gives_configuration_or_problems(tree: object) -> None:
     result = read_configuration(json.dumps(tree))

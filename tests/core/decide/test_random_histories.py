@@ -46,6 +46,7 @@ def test_every_accepted_run_ends_once(
     assert not any(log_checker.holders.values())
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(STEPS)
 def test_limits_are_never_exceeded(steps: list[tuple[int, int, int]]) -> None:

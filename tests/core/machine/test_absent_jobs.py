@@ -62,6 +62,7 @@ def done_on_15th(**options):
 either_absence = pytest.mark.parametrize("deploy", [without_job, without_schedule])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("job", [JOB, CATCHING_UP])
 def test_items_of_an_absent_job_stay_a_fault_until_it_is_dismissed(job):
     scene = CatchUpScene((), [daily()], job=job)
@@ -120,6 +121,7 @@ def test_external_callers_do_not_learn_of_a_private_job_through_default():
     assert scene.faults() == [("RunFailed", "dump")]
 
 
+@pytest.mark.slow_after(1)
 @either_absence
 @pytest.mark.parametrize("is_down", [False, True])
 def test_days_in_between_are_missing_and_do_not_start(deploy, is_down):
@@ -161,6 +163,7 @@ def test_short_absence_raises_no_alarm_and_repeats_no_day(deploy):
     assert scene.entries() == ()
 
 
+@pytest.mark.slow
 @either_absence
 def test_pause_returns_with_its_schedule(deploy):
     scene = done_on_15th()
@@ -188,6 +191,7 @@ def test_dismissed_day_stays_dismissed(deploy):
     assert missing_days(scene) == [16]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hour", [8, 11])
 def test_job_that_returns_with_another_time_gives_each_day_one_run(hour):
     scene = done_on_15th()
@@ -216,6 +220,7 @@ def test_schedule_that_returns_with_other_settings_is_the_same():
     assert scene.state.schedules.absent_count == 0
 
 
+@pytest.mark.slow
 def test_schedule_that_returns_before_its_job_does_not_start_default():
     scene = done_on_15th()
     without_schedule(scene)
@@ -228,6 +233,7 @@ def test_schedule_that_returns_before_its_job_does_not_start_default():
     assert missing_days(scene) == [16, 17, 18, 19]
 
 
+@pytest.mark.slow
 def test_runtime_schedule_of_an_absent_job_loses_no_day():
     scene = CatchUpScene()
     without_job(scene)
@@ -252,6 +258,7 @@ def test_pause_holds_no_work_while_nobody_can_resume_the_schedule(deploy):
     assert [each.state for each in scene.missing()] == ["Paused"]
 
 
+@pytest.mark.slow
 @either_absence
 def test_after_the_window_only_the_missing_work_is_left(deploy):
     scene = CatchUpScene((), [daily()])
@@ -266,6 +273,7 @@ def test_after_the_window_only_the_missing_work_is_left(deploy):
     assert scene.queued_days() == [15, 24]
 
 
+@pytest.mark.slow
 @either_absence
 def test_deliberate_removal_raises_no_alarm_and_is_forgotten(deploy):
     scene = done_on_15th()
@@ -323,6 +331,7 @@ def test_many_returning_schedules_are_skipped_in_small_records():
     assert scene.queued_days() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("expression", ["0 9 * * *", "0 8 * * *"])
 def test_offline_readers_account_for_each_day(expression):
     scene = CatchUpScene((), [daily()])
@@ -365,6 +374,7 @@ def test_beyond_the_bound_the_oldest_are_forgotten_and_their_times_counted(monke
     assert "a removed schedule has left 2 missing times" in scene.fault().text
 
 
+@pytest.mark.slow
 def test_schedule_that_is_forgotten_within_its_window_is_a_fault(monkeypatch):
     monkeypatch.setattr(absence_folds, "MAX_SCHEDULES", 1)
     monkeypatch.setattr(absence_folds, "MIN_ABSENT", 0)

@@ -306,6 +306,7 @@ def test_cancellation_closes_late_work():
     assert ends(scene) == cancelled(run)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expression", "hours", "expected"),
     [("0 1,2 15 * *", 2, NO_SUCCESS), ("0 1 15,17 * *", 49, RESOLVED)],
@@ -342,6 +343,7 @@ def test_late_work_that_fails_is_closed_and_its_failure_stays_open():
     assert ends(scene) == RESOLVED
 
 
+@pytest.mark.slow
 def test_late_work_is_resolved_beside_older_missing_work():
     scene = AlertScene([MONTHLY])
     scene.succeed_once()
@@ -384,6 +386,7 @@ def test_only_a_success_resolves_an_overdue_job(succeeds):
     assert ends(scene) == (RESOLVED if succeeds else NO_SUCCESS)
 
 
+@pytest.mark.slow
 def test_dropped_follow_up_stays_open_until_it_is_dismissed():
     scene = AlertScene(jobs={"dump": replace(JOB, on_success=("upload",)), "upload": replace(JOB, max_queued_jobs=1)})
     scene.trigger("busy", job="upload", overrides=Overrides(not_before=AT + 9000 * DAY))
@@ -417,6 +420,7 @@ def test_newer_input_does_the_work_of_its_replace_queued_key(key, outcome):
     assert ends(scene) == outcome
 
 
+@pytest.mark.slow
 def test_success_of_one_hung_run_does_not_resolve_another():
     scene = AlertScene(jobs={"dump": replace(JOB, number_parallel_job=3)})
     scene.succeed_once()
@@ -472,6 +476,7 @@ def test_earlier_run_with_the_same_input_does_not_do_the_work():
     assert ends(scene) == RESOLVED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("internal", "condition"), [(True, "if it is a permanent worker"), (False, "if its run is meant to go on")]
 )
@@ -512,6 +517,7 @@ def test_cancel_and_retry_of_a_hung_try_resolves_the_earlier_try():
     assert [(each["Kind"], each["Outcome"]) for each in ended.data["Ended"]] == [("WorkLate", "Resolved")]
 
 
+@pytest.mark.slow
 def test_cancellation_of_a_hung_try_closes_late_work_and_begins_no_other_fault():
     scene = AlertScene([MONTHLY], {"dump": replace(JOB, requeue=Requeue(1, 600))})
     scene.succeed_once()
@@ -532,6 +538,7 @@ def test_message_warns_that_ends_beyond_its_list_may_be_closed():
     assert "2 more faults ended, and their work may be missing" in scene.wait(5 * MINUTE)[-1].message.text
 
 
+@pytest.mark.slow
 def test_subject_does_not_call_a_fault_resolved_that_was_only_counted():
     scene = AlertScene(jobs=many_jobs(101))
     for job in scene.jobs:

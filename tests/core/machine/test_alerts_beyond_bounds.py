@@ -1,5 +1,6 @@
 """Where a bound keeps the alerts from knowing whether work was done, no fault is called resolved."""
 
+import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
@@ -35,6 +36,7 @@ def test_cancelled_retry_counts_although_more_retries_have_followed():
     assert ends(scene.wait(HOUR)) == {"dump": "Closed"}
 
 
+@pytest.mark.slow
 def test_condition_does_not_end_because_others_have_pushed_it_out_of_the_report(monkeypatch):
     monkeypatch.setattr(findings, "MAX_PER_KIND", 1)
     first, second = (
@@ -49,6 +51,7 @@ def test_condition_does_not_end_because_others_have_pushed_it_out_of_the_report(
     assert sum(each.data["EndedCount"] for each in scene.wait(5 * MINUTE)) == 3
 
 
+@pytest.mark.slow
 def test_problem_does_not_end_because_others_have_pushed_it_out_of_the_report(monkeypatch):
     monkeypatch.setattr(problems, "MAX_PROBLEMS", 1)
     scene = AlertScene(wakes_when_idle=True)

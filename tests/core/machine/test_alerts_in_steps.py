@@ -74,6 +74,7 @@ def ends(received):
     return [entry["Outcome"] for each in received for entry in each.data["Ended"]]
 
 
+@pytest.mark.slow
 def test_edit_that_gives_the_schedule_a_new_id_does_not_end_its_fault(steps):
     def reported():
         scene = skipped()
@@ -110,6 +111,7 @@ def test_fault_does_not_end_if_another_run_fails_meanwhile(steps):
         assert steps.received(scene) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_old_item", [False, True])
 def test_message_about_a_run_that_fails_meanwhile_names_it(steps, has_old_item):
     def busy():

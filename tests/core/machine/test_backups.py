@@ -106,6 +106,7 @@ def with_due_schedule(backup: Backup) -> ClusterWorld:
     return world
 
 
+@pytest.mark.slow
 def test_no_schedule_fires_before_the_pauses_are_restored(backups: tuple[Backup, Backup]) -> None:
     backup = msgspec.structs.replace(backups[0], schedules=(), restrictions=(QueuePaused("fib"),))
     world = with_due_schedule(backup)
@@ -116,6 +117,7 @@ def test_no_schedule_fires_before_the_pauses_are_restored(backups: tuple[Backup,
     assert (len(state.queued), len(state.active)) == (1, 0)
 
 
+@pytest.mark.slow
 def test_schedule_cannot_be_set_before_its_pause_is_restored(backups: tuple[Backup, Backup]) -> None:
     schedule = id_of_alias("fib", "acme")
     paused = msgspec.structs.replace(backups[0].schedules[0], schedule=schedule, alias="acme", paused_since=1)

@@ -129,6 +129,7 @@ def test_four_late_volumes_count_beside_a_busy_disk_only_if_they_are_reported_ag
     assert scene.faults() == faults
 
 
+@pytest.mark.slow
 def test_large_image_after_four_late_volumes_is_silent():
     scene = PodScene()
     run = scene.trigger()
@@ -176,6 +177,7 @@ def test_any_obstacle_is_a_fault_after_a_minute(status):
     assert scene.faults() == [BLOCKED]
 
 
+@pytest.mark.slow
 def test_overlapping_runs_that_each_wait_briefly_do_not_add_up():
     scene = PodScene(jobs={"dump": replace(JOB, number_parallel_job=3)})
     cancelled = scene.show(scene.trigger(), NO_SECRET)

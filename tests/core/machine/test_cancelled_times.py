@@ -75,6 +75,7 @@ def test_service_does_not_restart_its_stopped_make_ups_and_reports_them(stop):
     assert len(scene.alerts("Began")) == 1
 
 
+@pytest.mark.slow_after(1)
 @each_stop
 def test_with_the_key_a_stopped_first_run_leaves_its_time_missing(stop):
     scene = CatchUpScene()
@@ -180,6 +181,7 @@ def end(scene):
     subscribe(scene, daily(not_after="2023-11-14"))
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("job", [JOB, CATCHING_UP, replace(JOB, requeue=REQUEUE)], ids=["plain", "key", "tries"])
 @pytest.mark.parametrize("decide", [remove, end])
 def test_unfinished_runs_of_a_schedule_that_a_caller_has_given_up_join_no_list(job, decide):

@@ -34,6 +34,7 @@ def subjects(scene):
     return [each.subject for each in scene.entries() if each.is_fault]
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("stop", STOPS)
 @pytest.mark.parametrize("seconds", [2 * MINUTE, 30 * MINUTE], ids=["waiting", "running"])
 @pytest.mark.parametrize("is_scheduled", [False, True])
@@ -64,6 +65,7 @@ def test_only_a_role_excuses_the_tries_of_a_run_that_is_no_item_of_a_group(stop,
     assert (summaries(scene.wait(HOUR)), scene.faults()) == ([{"Began": [each]} for each in expected], expected)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("order", [*permutations(range(3)), range(20), range(19, -1, -1)])
 def test_failure_of_another_customer_stays(order):
     scene = AlertScene(jobs=JOBS)

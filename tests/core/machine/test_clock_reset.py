@@ -209,6 +209,7 @@ def put_log_ahead(world):
     move_clocks(world, -DAY)
 
 
+@pytest.mark.slow
 def test_duplicate_requests_reset_once():
     world = three_nodes()
     put_log_ahead(world)

@@ -113,6 +113,7 @@ def test_cluster_forms_despite_torn_first_writes(kind: type[ClusterWorld], name:
 # A disk that fails or stalls ----------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("after", range(4))
 def test_leader_stops_on_failed_sync_and_recovers(after: int) -> None:
     world = three_nodes()
@@ -171,6 +172,7 @@ def test_stalled_follower_blocks_nothing() -> None:
 # Power loss and kill ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("operations", range(4))
 def test_acknowledged_runs_survive_power_loss(operations: int) -> None:
     world = three_nodes()
@@ -236,6 +238,7 @@ def test_full_follower_waits_while_others_commit() -> None:
     assert_durable_and_converged(world, *runs[:5])
 
 
+@pytest.mark.slow
 def test_snapshot_without_space_is_skipped() -> None:
     world = three_nodes(FREQUENT_SNAPSHOTS)
     leader, full = leader_of(world), followers(world)[0]

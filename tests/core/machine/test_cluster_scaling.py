@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 import msgspec
+import pytest
 
 from slimjobs.core.configuration.settings.stateful_set import StatefulSet, peers_of
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, TransferLeadership, Transferred, Trigger
@@ -103,6 +104,7 @@ def test_scale_down_removes_departed_members() -> None:
     assert accepts_triggers(world, 1)
 
 
+@pytest.mark.slow
 def test_surplus_pod_keeps_lower_ordinals() -> None:
     world = cluster_of(5)
     restart(world, 3, 4)

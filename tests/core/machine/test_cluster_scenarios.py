@@ -554,6 +554,7 @@ def test_retried_pause_does_not_undo_later_one(paused: bool) -> None:
     assert world.value_of(token) == OutcomeUnknown()
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("jumping", [NAMES, NAMES[:2], NAMES[:1]])
 def test_retried_request_undoes_no_removal_although_clocks_jump_ahead(jumping: tuple[str, ...]) -> None:
     world = led_by(three_nodes(), NAMES[0])
@@ -735,6 +736,7 @@ def test_full_leader_transfers_to_node_with_space() -> None:
         assert isinstance(world.request(full.name, trigger(run)), commands.RunsAccepted)
 
 
+@pytest.mark.slow
 def test_full_quorum_refuses_only_new_work() -> None:
     for with_space in NAMES:
         world = three_nodes()
@@ -796,6 +798,7 @@ def test_snapshot_download_resumes_after_partition() -> None:
     assert_converged(world)
 
 
+@pytest.mark.slow
 def test_retried_snapshot_matches_its_index() -> None:
     world = three_nodes(FREQUENT_SNAPSHOTS)
     leader = leader_of(world)
@@ -849,6 +852,7 @@ def test_diverged_snapshot_stops_every_start() -> None:
 # Versions -----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_level_rises_only_when_all_voters_support_it() -> None:
     world = three_nodes()
     for name in NAMES:
@@ -956,6 +960,7 @@ def test_unready_voter_names_unreachable_peers() -> None:
     assert away.machine.not_ready == "no leader is known; not reachable: node-0, node-2"
 
 
+@pytest.mark.slow
 def test_voter_with_old_snapshot_is_not_ready() -> None:
     world = three_nodes(MachineSettings(snapshot_interval_entries=100))
     away = followers(world)[0]

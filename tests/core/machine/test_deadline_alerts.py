@@ -75,6 +75,7 @@ def test_fault_that_returns_while_its_end_waits_for_other_news_is_sent():
     alert_at(scene, 34 * MINUTE)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("job", ["load", "dump"])
 @pytest.mark.parametrize("fails", [False, True])
 def test_each_night_is_sent_while_the_fault_is_open(job, fails):
@@ -96,6 +97,7 @@ def test_each_miss_of_an_hourly_job_is_sent():
         alert_at(scene, hour * HOUR + 15 * MINUTE)
 
 
+@pytest.mark.slow
 def test_stream_behind_a_paused_queue_sends_one_message_an_hour():
     scene = AlertScene((), {"dump": IN_15M})
     pause_queue(scene)
@@ -106,6 +108,7 @@ def test_stream_behind_a_paused_queue_sends_one_message_an_hour():
     assert [entry["Late"] for _, entry in listed(received)] == [1, 21, 41]
 
 
+@pytest.mark.slow
 def test_customers_that_miss_one_deadline_cause_one_message():
     plans = [plan("0 2 * * *", str(number), alias=f"customer-{number}") for number in range(120)]
     scene = AlertScene(plans, {"dump": BY_SIX})
@@ -166,6 +169,7 @@ def test_fault_is_resolved_when_all_is_done(job):
     assert outcomes(scene) == ["Resolved"]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("job", ["load", "dump"])
 @pytest.mark.parametrize("action", ["dismiss", "dismiss the follow-up", "pause", "remove the key", "extend"])
 def test_fault_is_only_closed_if_some_work_was_not_done(job, action):

@@ -97,6 +97,7 @@ def test_runs_of_one_batch_with_a_key_are_different_work():
     assert len(items(scene)) == 2
 
 
+@pytest.mark.slow
 def test_same_key_after_it_has_expired_does_the_work_only_with_the_same_input():
     scene = scene_with()
     failed = scene.fail(with_key(scene, "order-1", "acme"))

@@ -53,6 +53,7 @@ def test_later_messages_advise_only_the_work_of_the_other_names():
     assert run_id_text(failed["index"]) not in reminder.message.text
 
 
+@pytest.mark.slow
 def test_name_that_fails_often_hides_no_other():
     scene, failed = with_failures("thumbs", *["index"] * (NAMES_KEPT + 1))
     dismiss(scene, "index")
@@ -135,6 +136,7 @@ def test_name_with_a_queue_of_its_own_is_dismissed_under_default_too(is_declared
     assert reported(scene) == []
 
 
+@pytest.mark.slow
 def test_only_the_latest_names_are_kept():
     names = [f"name-{number}" for number in range(NAMES_KEPT + 1)]
     scene, _ = with_failures(*names)

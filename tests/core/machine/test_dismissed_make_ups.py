@@ -1,5 +1,6 @@
 """A dismissal cancels the queued runs of the times that it gives up."""
 
+import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
@@ -59,6 +60,7 @@ def test_dismissal_of_a_failed_run_cancels_the_new_run_for_its_time():
     assert len(events(scene, RunSucceeded)) == 1
 
 
+@pytest.mark.slow
 def test_many_make_ups_are_cancelled_in_several_records():
     scene = CatchUpScene([f"customer-{number}" for number in range(100)], job=replace(CATCHING_UP, notify=()))
     scene.down_until(20)

@@ -22,6 +22,7 @@ def scheduled_seconds(scene):
     return [each.scheduled_at // 1000 for each in events(scene, RunEnqueued)]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("job", [JOB, CATCHING_UP], ids=["plain", "catching up"])
 @pytest.mark.parametrize("is_declared", [False, True])
 @pytest.mark.parametrize("seed", range(4))

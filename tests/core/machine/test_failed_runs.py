@@ -63,6 +63,7 @@ def test_earlier_run_that_succeeds_later_does_not_do_the_work():
     assert runs(scene) == [later]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("others_before", [0, 3, 300])
 def test_run_that_was_queued_before_the_failure_makes_it_under_way(others_before):
     scene = scene_with()
@@ -212,6 +213,7 @@ def test_follow_up_continues_the_work_of_its_parent():
     assert runs(scene, "load") == []
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("with_key", [None, "dump", "load"])
 @pytest.mark.parametrize("is_next_by_hand", [False, True])
 def test_with_catch_up_seconds_each_time_of_a_follow_up_needs_its_own_run(with_key, is_next_by_hand):

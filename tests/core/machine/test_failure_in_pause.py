@@ -24,6 +24,7 @@ def fail_in_pause(scene, day):
     return run
 
 
+@pytest.mark.slow
 @with_and_without_key
 def test_failure_after_the_pause_began_is_a_fault_until_it_is_dismissed(job):
     scene = CatchUpScene(job=job)

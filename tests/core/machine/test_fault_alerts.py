@@ -59,6 +59,7 @@ def test_changes_within_a_minute_are_one_message():
     assert (round(second.second - first.second), counts([second])) == (60, [(3, 0, 1)])
 
 
+@pytest.mark.slow
 def test_reminder_comes_every_day_and_counts_the_failures():
     scene = AlertScene()
     scene.fail_once()
@@ -130,6 +131,7 @@ def test_failure_from_before_the_upgrade_is_sent_and_outlasts_a_restart():
 # Many faults --------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_outage_that_skips_a_thousand_schedules_is_one_short_message():
     scene = AlertScene([plan("0 1 * * *", str(number)) for number in range(1000)], {"dump": JOB, "other": JOB})
     scene.outage(2 * HOUR)
@@ -146,6 +148,7 @@ def test_outage_that_skips_a_thousand_schedules_is_one_short_message():
     assert ended.message.text.startswith("Closed: dump: 1000 runs are given up (")
 
 
+@pytest.mark.slow
 def test_failure_beside_a_hundred_others_is_named_at_once():
     scene = AlertScene(jobs={"dump": JOB, **many_jobs(101)})
     for job in many_jobs(101):
@@ -155,6 +158,7 @@ def test_failure_beside_a_hundred_others_is_named_at_once():
     assert summaries(scene.wait(LOOK)) == [{"Began": [FAILED]}]
 
 
+@pytest.mark.slow
 def test_each_of_many_flapping_jobs_is_held_back():
     scene = AlertScene(jobs=many_jobs(110))
     for job in scene.jobs:
@@ -224,6 +228,7 @@ def test_late_work_does_not_end_while_it_has_time_to_catch_up_after_a_restart():
     assert summaries(scene.wait(MINUTE)) == [{"Ended": [LATE]}]
 
 
+@pytest.mark.slow
 def test_late_work_does_not_end_when_a_skip_hides_it():
     scene = AlertScene([plan("0 */6 * * *")])
     assert summaries(scene.wait(2 * DAY + HOUR)) == [{"Began": [LATE]}]
@@ -266,6 +271,7 @@ def test_condition_must_last_a_minute_and_be_gone_for_one():
     assert (scene.wait(59), summaries(scene.wait(2 * LOOK))) == ([], [{"Ended": [PROBLEM]}])
 
 
+@pytest.mark.slow
 def test_condition_that_returns_is_sent_at_once_and_ends_after_a_quiet_hour():
     scene, received = AlertScene(wakes_when_idle=True), []
     for _ in range(5):
@@ -343,6 +349,7 @@ def test_cron_job_is_sent_without_its_text_unless_it_is_harmless(suffix, expecte
     assert (len(scene.faults()), summaries(received), "hunter2" in repr(received)) == (1, expected, False)
 
 
+@pytest.mark.slow
 def test_orchestrators_message_about_a_variable_is_not_sent():
     scene = AlertScene()
     scene.world.arrive = lambda sent: setattr(sent, "outcome", ports.Unavailable("denied: TOKEN=hunter2"))
@@ -443,6 +450,7 @@ def test_message_that_is_longer_than_the_whole_limit_is_still_sent():
     assert sorted(each.webhook for each in scene.wait(90)) == ["chat", "ops"]
 
 
+@pytest.mark.slow
 def test_messages_for_a_dead_receiver_take_bounded_memory():
     scene = AlertScene(jobs=many_jobs(60), max_pending_notifications=20)
     scene.errors["ops"] = "no response"

@@ -61,6 +61,7 @@ class Tries(Scene):
         return render(started.notification, NotificationLinks(), {}).payload.data.first_id
 
 
+@pytest.mark.slow
 def test_every_try_has_the_first_id_of_the_callback_after_expiry_and_restarts():
     scene = Tries()
     first = run_id_text(scene.trigger())

@@ -55,6 +55,7 @@ def test_leader_stays_if_the_others_fill_a_moment_later():
     assert world.request(leader.name, trigger(1)) == DiskFull()
 
 
+@pytest.mark.slow
 def test_leader_stays_while_the_others_have_room_only_for_moments():
     world = three_nodes()
     leader = leader_of(world)
@@ -68,6 +69,7 @@ def test_leader_stays_while_the_others_have_room_only_for_moments():
     assert leader.raft.term == term
 
 
+@pytest.mark.slow
 def test_leader_transfers_once_the_others_have_had_room_for_15_seconds():
     world = three_nodes()
     fill(world, *world.hosts.values())

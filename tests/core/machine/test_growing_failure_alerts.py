@@ -32,6 +32,7 @@ def fail_requests(scene, count, job="dump"):
     return scene.wait(HOUR)
 
 
+@pytest.mark.slow
 def test_message_comes_whenever_the_failing_schedules_have_doubled_whatever_restarts():
     scene, received = customers(*range(2, 10)), []
     for _ in range(8):
@@ -43,6 +44,7 @@ def test_message_comes_whenever_the_failing_schedules_have_doubled_whatever_rest
     assert failing(scene.wait(2 * DAY)) == [9, 9]
 
 
+@pytest.mark.slow
 def test_early_messages_are_half_an_hour_apart():
     scene, received = customers(*[2] * 9), []
     for _ in range(9):
@@ -136,6 +138,7 @@ def test_job_whose_failures_have_doubled_comes_first():
     ]
 
 
+@pytest.mark.slow
 def test_failed_requests_are_sent_at_ten_and_then_at_twice_as_many():
     scene = AlertScene()
     assert [failures(fail_requests(scene, count)) for count in (1, 9, 1, 19, 1)] == [[1], [], [10], [], [20]]
@@ -149,6 +152,7 @@ def test_failures_of_one_schedule_do_not_count_as_requests():
     assert summaries(received) == [{"Began": [FAILED]}]
 
 
+@pytest.mark.slow
 def test_failures_between_successes_begin_a_fault_and_its_end_does_not_restart_the_doubling():
     scene, received = AlertScene(jobs={"dump": replace(JOB, any_success_counts=True)}), []
     for number in range(31):
@@ -159,6 +163,7 @@ def test_failures_between_successes_begin_a_fault_and_its_end_does_not_restart_t
     assert failures(received) == [1, 0, 10, 0, 20, 0]
 
 
+@pytest.mark.slow
 def test_count_is_kept_for_a_day_whatever_other_jobs_cause():
     scene = AlertScene(jobs={"dump": JOB, "other": JOB})
     fail_requests(scene, 8)
@@ -177,6 +182,7 @@ def test_rise_of_the_event_level_sends_only_schedules_that_were_muted(end, expec
     assert failing(scene.wait(HOUR)) == expected
 
 
+@pytest.mark.slow
 def test_two_jobs_with_a_flaky_schedule_do_not_restart_each_others_doubling():
     jobs = many_jobs(2)
     scene, received = AlertScene({job: [plan("1 0 15 * *", "broken"), plan("0 * * * *")] for job in jobs}, jobs), []

@@ -26,6 +26,7 @@ def test_first_failure_begins_a_fault_even_if_it_has_passed():
     assert summaries(flap(AlertScene())) == [{"Began": [FAILED]}, {"Ended": [FAILED]}]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("seconds", [2, 45, 50 * MINUTE])
 def test_job_that_flaps_causes_one_message_a_day_and_loses_no_failure(seconds):
     scene, received = AlertScene(), []
@@ -82,6 +83,7 @@ def test_failure_after_a_quiet_day_is_a_first_one():
     assert summaries(flap(scene)) == [{"Began": [FAILED]}, {"Ended": [FAILED]}]
 
 
+@pytest.mark.slow
 def test_held_back_failures_go_with_the_reminder():
     scene = AlertScene(jobs=TWO_JOBS)
     scene.fail_once("other")
@@ -209,6 +211,7 @@ def test_message_names_first_what_no_coming_run_will_mend(frequent):
 UNTIL = MIDNIGHT_MS + 60 * HOUR * 1000
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("command", "notice"),
     [
@@ -236,6 +239,7 @@ def test_second_pause_of_a_day_is_sent_after_one_hour_too():
         assert [each.message.subject for each in scene.wait(MINUTE)] == ["Resolved: dump is paused"]
 
 
+@pytest.mark.slow
 def test_new_notice_brings_the_daily_message_forward_and_a_restart_does_not_repeat_it():
     scene = AlertScene(jobs=TWO_JOBS)
     scene.fail_once("other")

@@ -1,5 +1,7 @@
 """The retention drops a failed run's input, but gives up only the item of external callers."""
 
+import pytest
+
 from slimjobs.eventlog.events.runs import FailuresExpired
 from tests.core.machine.support.alert_scene import AlertScene
 from tests.core.machine.support.subscriptions import events
@@ -10,6 +12,7 @@ def outcomes(received):
     return [each["Outcome"] for message in received for each in message.data["Ended"]]
 
 
+@pytest.mark.slow
 def test_item_stays_until_its_input_is_triggered_again():
     scene = AlertScene(retention_days=3)
     failed = scene.fail_once("dump", "acme")

@@ -185,6 +185,7 @@ def test_run_that_fired_before_level_9_counts_when_it_ends():
     assert state.schedules.by_id[schedule].last_outcome == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)
 
 
+@pytest.mark.slow
 def test_retry_finds_its_schedule_without_a_search_of_all():
     def lines_of_last_retry(customers):
         scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=customers)})

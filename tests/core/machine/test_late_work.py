@@ -94,6 +94,7 @@ def test_tries_do_not_restart_the_clock():
             scene.fail()
 
 
+@pytest.mark.slow
 def test_late_try_is_found_behind_any_number_of_delayed_runs():
     scene = after_a_success(WEEKLY, replace(JOB, requeue=Requeue(times=20, delay_seconds=5 * HOUR)))
     later = Overrides(not_before=scene.world.now.wall_ms + 5 * DAY * 1000)
@@ -205,6 +206,7 @@ def test_fault_that_explains_it_takes_its_place():
     assert ([each.kind for each in scene.entries()], scene.metric()) == (["JobOverdue"], 0)
 
 
+@pytest.mark.slow
 def test_many_late_jobs_are_counted():
     names = [f"job-{number}" for number in range(MAX_LISTED + 2)]
     scene = Scene(jobs=dict.fromkeys(names, JOB))
@@ -331,6 +333,7 @@ def test_schedule_may_wait_for_a_slow_job_in_its_pool_and_then_catch_up(policy):
         scene.succeed()
 
 
+@pytest.mark.slow
 def test_long_queue_is_fine_while_it_makes_progress():
     scene = Scene()
     for _ in range(100):
@@ -359,6 +362,7 @@ def test_delayed_run_is_not_late():
     assert scene.entries() == ()
 
 
+@pytest.mark.slow
 def test_group_is_fine_while_its_items_make_progress():
     jobs = {"dump": replace(JOB, group_of=("part",)), "part": JOB}
     scene = Scene(jobs=jobs)
@@ -381,6 +385,7 @@ def test_first_group_may_take_as_long_as_its_item():
     assert scene.entries() == ()
 
 
+@pytest.mark.slow
 def test_schedule_that_falls_ever_further_behind_is_a_fault():
     scene = Scene((plan("0 * * * *"),))
     scene.wait(HOUR)

@@ -644,6 +644,7 @@ def test_dependency_must_be_observed_after_restart(world: World) -> None:
     assert status_of(world, 3) is RunStatus.SUCCEEDED
 
 
+@pytest.mark.slow
 def test_ended_run_expires_after_ttl_and_min_display() -> None:
     world = World({"fib": definition(cap=1, ttl_seconds=0)})
     world.settle()

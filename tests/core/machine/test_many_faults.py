@@ -49,6 +49,7 @@ def ids(received, *lists):
     return Counter(each["FaultId"] for each in entries(of("pager", received), *lists))
 
 
+@pytest.mark.slow
 def test_job_gets_every_fault_in_parts_and_people_get_one_message():
     scene = company()
     fail_all(scene)
@@ -78,6 +79,7 @@ def test_job_gets_every_fault_in_parts_and_people_get_one_message():
     assert scene.state.faults.by_key == {}
 
 
+@pytest.mark.slow
 def test_one_fault_among_many_begins_and_ends_by_name():
     scene = company()
     fail_all(scene)
@@ -94,6 +96,7 @@ def wait_for_first_record(scene):
     assert len(scene.state.faults.by_key) < COUNT
 
 
+@pytest.mark.slow
 def test_new_leader_reports_the_faults_that_have_no_row_yet():
     scene = company()
     fail_all(scene)
@@ -104,6 +107,7 @@ def test_new_leader_reports_the_faults_that_have_no_row_yet():
     assert max(Counter(each["Job"] for each in entries(of("ops", received), "Began")).values()) == 1
 
 
+@pytest.mark.slow
 def test_work_that_is_given_up_between_two_records_is_not_called_resolved():
     scene = company()
     fail_all(scene)
@@ -204,6 +208,7 @@ def test_end_reaches_a_job_however_long_its_message_waits(cause):
     assert ids(received, "Ended") >= opened
 
 
+@pytest.mark.slow
 def test_rows_beyond_the_first_summaries_share_one_text():
     scene = company()
     fail_all(scene)

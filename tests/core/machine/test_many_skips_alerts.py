@@ -55,6 +55,7 @@ def entries(received, name):
     return [entry for each in received for entry in each.data[name]]
 
 
+@pytest.mark.slow
 def test_skips_begin_one_fault_and_are_sent_again_only_as_they_double():
     scene = refusing_scene(40)
     received = scene.wait(HOUR + 20)
@@ -156,6 +157,7 @@ def test_healthy_overlap_under_forbid_sends_nothing(has_other_item):
 # The upgrade --------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_keys_of_skipped_schedules_are_closed_once_and_the_fault_of_their_job_begins():
     """At level 10, a message has named ten skipped schedules, and counted two more."""
     scene = AlertScene(at_one(12), {"dump": WIDE}).upgrade_from("10-fault-for-each-skipped-schedule", 5)

@@ -162,6 +162,7 @@ def test_ended_run_takes_little_memory() -> None:
     assert sum(trace.size for trace in kept.traces) / (BATCHES * BATCH_SIZE) < MAX_BYTES
 
 
+@pytest.mark.slow
 def test_active_runs_take_no_more_than_their_encoded_input() -> None:
     def wide_args() -> tuple[str, ...]:
         return tuple(f"\N{ROCKET}{number:096}" for number in range(200))

@@ -26,6 +26,7 @@ from tests.core.machine.support.work_scene import DAY, HOUR, JOB
 TOO_OLD = "; slimjobs makes up no time that is older than CatchUpSeconds"
 
 
+@pytest.mark.slow
 def test_later_success_leaves_the_failed_days_with_their_count_and_command():
     scene, _ = failing_on(15, 17, last_day=19)
     assert scene.fault().text == (
@@ -37,6 +38,7 @@ def test_later_success_leaves_the_failed_days_with_their_count_and_command():
     assert scene.ends() == []
 
 
+@pytest.mark.slow
 def test_fault_is_resolved_only_when_every_day_is_done():
     scene, failed = failing_on(15, 16, last_day=17)
     scene.succeed(retry(scene, failed[1], 16))

@@ -157,6 +157,7 @@ def test_missing_days_keep_their_dates_in_another_zone_without_a_former_plan():
     assert scene.state.schedules.by_id[ACME].former_plans == ()
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("new", "days"), [("0 10 * * 3", [15, 22]), ("0 10 * * 5", [15, 17]), ("0 10,11 15 * *", [15] * 3)]
 )
@@ -343,6 +344,7 @@ def test_request_that_resumes_and_moves_runs_the_time_that_it_passes_over():
     assert scene.queued_days() == [15]
 
 
+@pytest.mark.slow
 def test_second_move_does_not_take_a_fire_of_the_first_plan_for_one_of_the_second():
     scene = CatchUpScene(())
     moved(scene, "30 23 * * 0")
@@ -353,6 +355,7 @@ def test_second_move_does_not_take_a_fire_of_the_first_plan_for_one_of_the_secon
     assert moved(scene, "30 23 * * 0", "Europe/Paris").next_due == at(26, 22.5)
 
 
+@pytest.mark.slow
 def test_make_up_in_the_former_zone_takes_over_no_other_day():
     scene = CatchUpScene(())
     moved(scene, "30 0 * * *", "Europe/Paris")
@@ -365,6 +368,7 @@ def test_make_up_in_the_former_zone_takes_over_no_other_day():
     assert scene.gauge() == 1
 
 
+@pytest.mark.slow
 def test_audit_has_the_last_fire_of_a_declared_schedule_and_the_late_day_of_its_successor():
     scene = CatchUpScene((), [replace(daily("acme", "30 23 * * 0"), time_zone="Pacific/Honolulu")])
     scene.until(22, 12)
@@ -436,6 +440,7 @@ def restored(scene, day, hour):
     return other
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("before", "after", "zone", "day"),
     [
@@ -462,6 +467,7 @@ def test_day_that_has_run_before_a_restore_does_not_run_at_its_new_time():
     assert other.queued_days() == [16]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("is_declared", [False, True])
 @pytest.mark.parametrize(
     ("before", "after", "day"),

@@ -85,6 +85,7 @@ def with_both_kinds():
     return scene
 
 
+@pytest.mark.slow
 def test_other_times_of_the_schedule_are_one_item_that_the_next_success_does():
     scene = with_both_kinds()
     assert [find_item(scene.state, "dump", each.id) for each in scene.missing()] == scene.missing()
@@ -93,6 +94,7 @@ def test_other_times_of_the_schedule_are_one_item_that_the_next_success_does():
     assert days(scene) == [10]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("by_run", [True, False])
 @pytest.mark.parametrize(("number", "left"), [(0, 16), (1, 10)])
 def test_dismissal_of_one_item_leaves_the_other(number, left, by_run):
@@ -106,6 +108,7 @@ def test_dismissal_of_one_item_leaves_the_other(number, left, by_run):
     assert days(scene) == [left]
 
 
+@pytest.mark.slow
 def test_fault_is_only_closed_if_a_later_success_follows_a_dismissed_day():
     scene = with_both_kinds()
     scene.wait(120)
@@ -180,6 +183,7 @@ def test_all_days_of_an_outage_are_items_once_the_job_has_the_key():
     assert scene.ends() == RESOLVED
 
 
+@pytest.mark.slow
 def test_all_failed_days_are_items_once_the_job_has_the_key():
     scene = CatchUpScene(job=JOB)
     scene.until(18, 10)
@@ -189,6 +193,7 @@ def test_all_failed_days_are_items_once_the_job_has_the_key():
     assert {each.cause for each in scene.missing()} == {"Failed"}
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("room", [0, 2, 30])
 def test_days_beyond_the_room_are_counted_once_the_job_has_the_key(monkeypatch, room):
     monkeypatch.setattr(owed, "MAX_BETWEEN_PER_SCHEDULE", room)

@@ -34,6 +34,7 @@ def subscribed(expression="0 9 * * *", deadline=7200, **keys):
     return scene
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("job", [JOB, CATCHING_UP])
 @pytest.mark.parametrize(("old", "new"), [(0, 1), (1, 0)])
 @pytest.mark.parametrize("hour", [7.5, 8.5, 9.5])
@@ -72,6 +73,7 @@ def test_time_that_was_missing_with_the_old_data_keeps_its_day_and_gets_one_run(
     assert scene.faults() == []
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize(("old", "new"), [(0, 1), (1, 0), (0, 2)])
 @pytest.mark.parametrize("hour", [7.4, 8.4, 9.4, 10.4])
 @pytest.mark.parametrize(("expression", "count"), [("0 9,10 * * *", 2), ("*/20 8-10 * * *", 9)])
@@ -113,6 +115,7 @@ def test_hourly_schedule_goes_on_every_hour(set_offset, old, new):
     assert [each.scheduled_at for each in events(scene, RunEnqueued)] == [at(15, hour) for hour in range(1, 6)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "new"), [(0, 1), (1, 0)])
 def test_daily_time_from_before_offsets_were_recorded_gets_one_run(set_offset, monkeypatch, old, new):
     set_offset(old)

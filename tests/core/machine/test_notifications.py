@@ -360,6 +360,7 @@ def test_failure_is_remembered_beyond_expiry_restart_and_cancellation():
     assert [each.notification.run for each in deliver(world)] == [first, recovered]
 
 
+@pytest.mark.slow
 def test_names_under_default_fail_and_recover_separately():
     world = with_first_failures("default")
     for job, succeeds in [("one", False), ("two", True), ("two", False), ("one", False), ("one", True)]:

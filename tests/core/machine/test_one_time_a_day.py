@@ -77,6 +77,7 @@ class Story:
         assert self.scene.faults() == []
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("period", PERIODS)
 @pytest.mark.parametrize("seed", range(6))
 def test_each_period_has_one_success_after_the_repair(seed, period):

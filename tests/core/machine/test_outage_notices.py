@@ -55,6 +55,7 @@ def test_notice_leads_the_message_with_the_faults_in_the_zone_of_the_schedules()
     assert received.message.text.startswith("Notice: The service was down at least from 2023-11-15T02:00:00+01:00 to")
 
 
+@pytest.mark.slow
 def test_neither_a_restart_nor_the_daily_message_nor_a_new_webhook_repeats_it():
     scene = after_night([plan("0 1 15 * *")])
     assert sent(scene.wait(HOUR)) == [f"{NIGHT}, so 1 scheduled time was skipped: dump (1)"]

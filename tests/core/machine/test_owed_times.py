@@ -451,6 +451,7 @@ def test_hung_run_of_an_external_schedule_stays_a_notice_when_a_later_one_succee
     assert (scene.faults(), scene.notices()) == ([], LATE)
 
 
+@pytest.mark.slow
 def test_schedule_that_fails_for_months_keeps_a_few_times():
     scene = Scene((ORDERS,))
     for _ in range(100):

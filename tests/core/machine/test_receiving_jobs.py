@@ -174,6 +174,7 @@ GROUP = {"send": Definition(group_of=("item",), number_parallel_job=2), "item": 
 VERBOSE = replace(JOB, notify=(replace(NOTIFY[0], output_lines=1),))
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("jobs", [{}, GROUP], ids=["job", "group"])
 @pytest.mark.parametrize("limits", [Limits(queued_bytes=60_000), Limits(queued_jobs=12)], ids=["bytes", "runs"])
 def test_hanging_receiver_leaves_room_for_others_and_loses_nothing(jobs, limits):

@@ -53,6 +53,7 @@ def only_entry(received):
     return received[0].data["Began"][0]
 
 
+@pytest.mark.slow_after(1)
 @either_order
 @pytest.mark.parametrize("jobs", [JOBS, PARALLEL], ids=["queued", "active"])
 def test_nothing_is_sent_if_the_newer_run_succeeds(defer, jobs):
@@ -290,6 +291,7 @@ def test_success_of_a_still_newer_run_does_the_work_too():
     assert scene.wait(2 * DAY) == []
 
 
+@pytest.mark.slow
 def test_job_that_always_fails_is_sent_when_the_second_try_is_replaced():
     scene = AlertScene(jobs=JOBS)
     first = scene.fail(request(scene, "acme"))
@@ -322,6 +324,7 @@ def test_job_that_always_fails_is_sent_if_no_try_is_ever_enqueued():
     assert outcomes(scene.wait(2 * DAY)) == ["Resolved"]
 
 
+@pytest.mark.slow
 def test_each_key_waits_for_its_own_newer_run():
     scene = AlertScene(jobs=JOBS)
     keys = [f"page-{number}" for number in range(60)]

@@ -219,6 +219,7 @@ def test_snapshot_restores_the_free_slots(world):
     assert {name: queue.free for name, queue in restored.queues.items()} == {"default": 0, "fib": 2}
 
 
+@pytest.mark.slow
 def test_next_leader_ends_the_pause():
     world = three_nodes()
     leader, follower = leader_of(world), followers(world)[0]

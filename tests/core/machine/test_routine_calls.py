@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from functools import partial
 
+import pytest
+
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Input, Now, Started, Tick
 from slimjobs.core.machine.machine import Machine
@@ -131,6 +133,7 @@ def test_request_behind_blocked_trigger_is_served() -> None:
     assert SECOND <= world.now.monotonic_ns - requested_ns < 1.1 * SECOND
 
 
+@pytest.mark.slow
 def test_follower_learns_commit_by_next_tick() -> None:
     world = three_nodes()
     leader, follower = leader_and_follower(world)
@@ -163,6 +166,7 @@ def test_follower_applies_commits_at_once() -> None:
         assert has_applied(follower, index)
 
 
+@pytest.mark.slow
 def test_follower_applies_at_once_for_read() -> None:
     world = three_nodes()
     leader, follower = leader_and_follower(world)

@@ -145,6 +145,7 @@ def test_missing_work_of_schedules_after_the_page_is_not_read():
     assert lines_of(lambda: search(owing, limit=10)) < 1.2 * lines_of(lambda: search(healthy, limit=10))
 
 
+@pytest.mark.slow
 def test_search_among_many_missing_times_takes_short_steps():
     state = with_missing_times(2000)
     query = SearchSchedules(job=None, text="", owing=True, offset=0, limit=50, **ADMINISTRATOR.as_fields())

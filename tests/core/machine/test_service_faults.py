@@ -222,6 +222,7 @@ def test_failing_orchestrator_is_listed_without_its_error(event, internal, sever
     assert (entry.kind, entry.severity, "secret" in repr(entry)) == ("Problem", severity, False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "expected"), [(1, []), (2, [OF_SERVICE])])
 def test_full_disks_are_a_fault_for_a_role_only_on_a_majority(count, expected):
     world = stored_steps.three_nodes()

@@ -141,6 +141,7 @@ def test_receiver_that_never_responds_gets_one_request_a_minute(app, has_worked,
     assert "no response" in problem
 
 
+@pytest.mark.slow
 def test_backlog_goes_at_once_when_a_silent_receiver_responds_again(app):
     app.is_down = True
     end_runs(app.world, 50)

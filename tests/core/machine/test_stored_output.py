@@ -97,6 +97,7 @@ def test_next_leader_waits_for_the_configuration_too():
     assert effects[0].job.store_output_days == 0
 
 
+@pytest.mark.slow
 def test_wait_for_the_configuration_begins_when_a_recovered_node_starts():
     world = World({"job": definition(1)})
     wait(world, 3600)

@@ -72,6 +72,7 @@ def test_id_lasts_from_the_beginning_to_the_end_and_is_new_for_a_return():
     assert second != first[0]
 
 
+@pytest.mark.slow
 def test_news_of_another_team_brings_no_daily_message_and_loses_no_count():
     scene = company()
     scene.fail_once("billing-a")
@@ -174,6 +175,7 @@ def test_pause_goes_to_the_teams_whose_runs_wait_for_default(pause, resume, faul
     assert of("data", received) == []
 
 
+@pytest.mark.slow
 def test_late_job_names_only_the_blockers_that_the_team_may_see():
     scene = company(jobs={"billing-a": POOLED, "data-a": POOLED}, pools=[("db", 1)])
     scene.subscribe(ops=True, billing="billing-*", both="billing-* data-*")
@@ -250,6 +252,7 @@ def test_narrowed_webhook_hears_that_the_fault_is_closed_for_it_and_then_nothing
     assert of("team", scene.wait(2 * DAY)) == []
 
 
+@pytest.mark.slow
 def test_fault_that_reaches_nobody_sends_nothing_and_lets_the_log_rest():
     scene = company().subscribe(billing="billing-*")
     scene.fail_once("data-a")

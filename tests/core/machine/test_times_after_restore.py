@@ -86,6 +86,7 @@ def test_without_the_key_the_lost_times_are_one_item_that_may_have_run(hold, is_
     assert item.instant == at(18)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("job", "items"), [(JOB, 1), (CATCHING_UP, 3)])
 def test_backup_of_only_the_schedules_leaves_a_fault(job, items):
     backup = backup_of(CatchUpScene(job=job).state)
@@ -115,6 +116,7 @@ def test_queued_time_may_have_run_so_its_queue_is_paused_and_a_dismissal_cancels
     assert state.dismissed_runs.keys() == set(state.queued)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("customers", [("acme", "bolt"), ("bolt", "acme")])
 def test_node_that_has_loaded_a_snapshot_gives_the_last_room_to_the_same_schedule(monkeypatch, customers):
     monkeypatch.setattr(owed, "MAX_ENTRIES", 2 * owed.SURE_ENTRIES + 1)

@@ -100,6 +100,7 @@ def test_receiver_that_rejects_everything_gets_few_repeats_and_is_reported(app):
     assert problem.endswith("status 500. Pending notifications: 50")
 
 
+@pytest.mark.slow
 def test_stream_of_rejected_notifications_neither_stops_nor_hastens_the_repeats(app):
     app.status, requests = 404, []
     for _ in range(60):
@@ -128,6 +129,7 @@ def test_receiver_that_becomes_unavailable_gets_one_request_at_a_time(app):
     assert len(app.world.deliveries) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outage", [0.1, 2])
 def test_notification_that_met_an_outage_does_not_wait_for_rejected_ones(app, outage):
     app.end_runs(100, 404)
@@ -173,6 +175,7 @@ def test_rejections_leave_a_rate_limited_webhook_one_request_a_second(app):
     assert min(pauses(requests)) >= 1
 
 
+@pytest.mark.slow
 def test_new_leader_tries_inherited_notifications_ten_a_second_and_new_ones_at_once(app):
     rejected = app.end_runs(50, 404)
     app.receive(MINUTES)

@@ -407,6 +407,7 @@ def test_full_stdout_is_reported_in_one_line(served: Node) -> None:
 # The log, beside a running node ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_log_commands_work_beside_a_running_node(served: Node) -> None:
     directory = str(served.directory)
     run_name = run_command(served, "run", "echo", "--wait").stdout.split()[0]
@@ -524,6 +525,7 @@ def test_unknown_outcome_suggests_show() -> None:
 # `check`, and other commands without a service ------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_check_prints_summary_or_problems(tmp_path: Path) -> None:
     good = slimjobs("check", "-", stdin='{"Configurations": {"echo": {"Command": ["/bin/echo"],},}} // as people write')
     assert (good.returncode, good.stdout) == (0, "valid: 2 definitions (default, echo), 0 schedules\n")
@@ -545,6 +547,7 @@ def test_check_prints_summary_or_problems(tmp_path: Path) -> None:
     assert run_name.stderr == from_environment.stderr
 
 
+@pytest.mark.slow
 def test_check_escapes_control_characters() -> None:
     given = '{"\\u001b[31m": 1, "Schedules": {"echo": [{"Schedule": "\\u001b[31m * * * *"}]}}'
     printed = slimjobs("check", "-", stdin=given).stderr
@@ -552,6 +555,7 @@ def test_check_escapes_control_characters() -> None:
     assert all(line.isprintable() for line in printed.split("\n"))
 
 
+@pytest.mark.slow
 def test_check_warns_of_dependency_on_a_job() -> None:
     jobs = '"one": {"Command": ["true"]}, "two": {"Command": ["true"], "DependsOn": ["one", "site"]}'
     site = '"Dependencies": {"site": {"Command": ["true"], "ReadyPort": 8081}}'

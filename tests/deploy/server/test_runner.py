@@ -183,6 +183,7 @@ def test_stopped_runner_ends_jobs_and_removes_socket(
     assert runner.logged("stopping")[0]["signal"] == number.name
 
 
+@pytest.mark.slow
 @pytest.mark.real_start
 def test_runner_logs_its_address(runner: Node, address: str) -> None:
     runner.start().ready().stop()

@@ -305,6 +305,7 @@ def names(started: Node) -> list[str]:
     return [each["Name"] for each in started.client.request("GET", "/jobs/status").body["Definitions"]]
 
 
+@pytest.mark.slow
 def test_node_without_configuration_has_default_job(tmp_path: Path) -> None:
     with node(tmp_path, SlimFaas__JobsConfiguration="") as started:
         assert names(started) == ["default"]

@@ -150,6 +150,7 @@ PARTS = (
 )
 
 
+@pytest.mark.slow
 async def test_random_bytes_close_only_their_connection(client: Client) -> None:
     with structlog.testing.capture_logs() as logged:
         for seed in range(SEEDS):

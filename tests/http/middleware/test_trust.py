@@ -184,6 +184,7 @@ async def test_trusted_proxy_does_not_bypass_host_check() -> None:
     assert not await internal(PROXY, x_forwarded_for=INTERNAL_ADDRESS, host="evil.example")
 
 
+@pytest.mark.slow
 @given(st.text(), st.dictionaries(st.sampled_from([b"forwarded", b"x-forwarded-for", b"origin"]), st.binary()))
 async def test_fuzzed_headers_are_classified(peer: str, headers: dict[bytes, bytes]) -> None:
     for each in (peer, PROXY):

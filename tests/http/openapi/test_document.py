@@ -254,6 +254,7 @@ async def test_document_is_public(external_client: Client) -> None:
     assert (head.status, head.body, head.headers["content-length"]) == (200, b"", str(len(response.body)))
 
 
+@pytest.mark.slow
 async def test_options_matches_documented_methods(external_client: Client) -> None:
     for path, item in DOCUMENT["paths"].items():
         named = next(iter(item.values())).get("parameters", ())

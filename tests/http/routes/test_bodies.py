@@ -80,6 +80,7 @@ def test_empty_image_means_default() -> None:
     assert read_trigger(b'{"Image": ""}')[0] == Overrides()
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from(sorted(OVERRIDE_KEYS.values())), unique=True), st.randoms(use_true_random=False))
 def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
     values: dict[str, Any] = {

@@ -53,6 +53,7 @@ async def test_retries_of_a_failure_keep_it(operator, orchestrator, target):
     assert list(orchestrator.first_ids.values()) == [first] * 3
 
 
+@pytest.mark.slow
 async def test_tries_before_and_after_a_retry_keep_it(operator, orchestrator):
     first = await trigger(operator.client, "flaky")
     await fail_all_tries(operator, first)
@@ -78,6 +79,7 @@ async def test_retry_of_a_success_is_new_work(operator, orchestrator):
     assert list(orchestrator.first_ids.values()) == [first, first, again, again]
 
 
+@pytest.mark.slow
 async def test_each_item_keeps_its_own_in_the_retries_of_its_group(operator, orchestrator):
     group, ann, bob = await operator.failed_group("ann", "bob")
     for _ in range(2):

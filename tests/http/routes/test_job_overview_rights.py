@@ -72,6 +72,7 @@ async def make_busy(client, orchestrator, job):
     return await ended(client, orchestrator, job, 1), await started(client, job), await trigger(client, job)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("caller", "expected"),
     [
@@ -95,6 +96,7 @@ async def test_hidden_job_changes_nothing_and_is_not_found(clients, orchestrator
         assert (await overview(clients.operate_all, f"q={text}"))["Total"] == 1
 
 
+@pytest.mark.slow
 async def test_role_trigger_gets_only_its_own_runs_and_no_schedules(clients, orchestrator):
     before = await in_each_order(clients.trigger)
     await ended(clients.admin, orchestrator, "smoke", 1)
@@ -124,6 +126,7 @@ async def test_runs_stay_hidden_when_their_job_becomes_public(node, clients, orc
         assert found["Totals"]["OldestQueuedTimestamp"] is None
 
 
+@pytest.mark.slow
 async def test_role_for_default_sees_only_the_names_that_it_covers(orchestrator, reader_of_default, clients):
     before = await in_each_order(clients.read)
     await make_busy(clients.admin, orchestrator, "undefined")

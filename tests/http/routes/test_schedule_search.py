@@ -144,6 +144,7 @@ LONG_INPUTS = [
 ]
 
 
+@pytest.mark.slow
 async def test_page_of_long_schedules_is_small_and_none_of_them_can_be_stored_shortened(clients):
     short = await put(clients.admin, "deploy-report/short", ADA)
     for number in range(99):

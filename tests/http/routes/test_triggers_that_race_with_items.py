@@ -32,6 +32,7 @@ async def fail_following_group(operator):
     return await operator.fail_items(await trigger(operator.client, "letters", {"Items": items}))
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("fail", [fail_triggered_group, fail_following_group])
 @pytest.mark.parametrize("has_succeeded", [False, True])
 @pytest.mark.parametrize("target", TARGETS)

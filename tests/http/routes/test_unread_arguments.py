@@ -73,6 +73,7 @@ async def test_script_that_reads_its_arguments_gets_them(client):
     assert "Warnings" not in response.json
 
 
+@pytest.mark.slow
 def test_schedule_keeps_an_option_that_was_accepted_but_gets_no_new_one():
     def jobs(script):
         return {"Configurations": {"purge": {"Command": ["sh", "-c", script, "sh"]}}}

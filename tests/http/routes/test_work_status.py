@@ -108,6 +108,7 @@ async def test_wait_lasts_through_the_tries(client, orchestrator, waits):
     assert found == [run, "Failed", True, 3, "BackoffLimitExceeded", 5]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("retried", [0, 1, 2])
 async def test_each_try_leads_to_the_retry_of_any(client, orchestrator, retried):
     run = await trigger(client, "flaky")
@@ -164,6 +165,7 @@ async def test_hidden_run_is_left_out_like_an_unknown_one(client, waits):
     assert waits.statistics().current_buffer_used == 0
 
 
+@pytest.mark.slow
 async def test_list_has_all_runs_whatever_their_input(client):
     runs = [await trigger(client, "open", {"Args": ["x" * 6000]}) for _ in range(200)]
     listed = (await client.get(f"/runs/status?id={','.join(runs)}")).json

@@ -41,6 +41,7 @@ def test_hypercorn_internals_are_unchanged(module):
     )
 
 
+@pytest.mark.slow
 def test_only_the_adapters_import_hypercorn_internals():
     package = Path(slimjobs.http.server.__file__).parents[1]
     importers = {

@@ -121,6 +121,7 @@ async def test_every_byte_is_treated_as_in_the_release(template):
     assert "400" in outcomes
 
 
+@pytest.mark.slow
 async def test_generated_and_damaged_requests_are_treated_as_in_the_release():
     outcomes = await compare_seeds(range(3000))
     assert outcomes[str(SERVED)] > 1000

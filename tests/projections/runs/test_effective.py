@@ -129,6 +129,7 @@ def test_other_fields_come_from_definition(definition: Definition, overrides: Ov
     }
 
 
+@pytest.mark.slow
 @given(DEFINITIONS, OVERRIDES)
 def test_merge_is_idempotent(definition: Definition, overrides: Overrides) -> None:
     once = effective(definition, overrides)
@@ -144,6 +145,7 @@ def test_merge_survives_encoding(definition: Definition, overrides: Overrides) -
     assert effective(definition, stored) == effective(definition, overrides)
 
 
+@pytest.mark.slow
 @given(DEFINITIONS, VARIABLES)
 def test_variables_keep_their_order(definition: Definition, requested: tuple[EnvironmentVariable, ...]) -> None:
     names = [variable.name for variable in effective(definition, Overrides(environments=requested)).environments]

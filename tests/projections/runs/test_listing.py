@@ -73,6 +73,7 @@ def test_list_filters_by_status(builder: LogBuilder, status: RunStatus) -> None:
     assert rows(builder.state, "fib", status) == tuple(row for row in everything if row.status is status)
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 13), st.integers(0, 20), st.integers(0, 20)), max_size=80), st.integers(1, 5))
 def test_pages_concatenate_to_full_list(steps: list[tuple[int, int, int]], limit: int) -> None:

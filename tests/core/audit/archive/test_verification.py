@@ -257,6 +257,7 @@ def test_proof_with_a_repeated_key_is_refused(key):
         verify_proof(proof_file().replace(key, key + b'"RunSucceeded",' + key, 1), KEY.verifiers, "proof")
 
 
+@pytest.mark.slow
 @EXAMPLES
 @given(st.data())
 def test_any_altered_proof_is_refused(data):

@@ -230,6 +230,7 @@ def test_list_is_union_of_items(drawn: list[tuple[str, set[int]]]) -> None:
     assert set(values(f"{text} * * * *")[MINUTE]) == set().union(*(numbers for _, numbers in drawn))
 
 
+@pytest.mark.slow
 @given(st.text(alphabet="0123456789*/-,?@LW# \tJANmon", max_size=30) | st.text(max_size=20))
 def test_any_text_parses_or_reports_column(text: str) -> None:
     column = refused_column(text)

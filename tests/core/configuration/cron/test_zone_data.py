@@ -14,6 +14,7 @@ print(Timetable(parse_cron("0 0 * * *"), "Asia/Tokyo").next_after(1_800_000_000_
 """
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("version", "utc_hour"), [("2020a", 15), ("2020a-dirty", 15), ("2999a", 0), ("unknown", 0), (None, 0)]
 )

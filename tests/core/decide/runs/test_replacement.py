@@ -119,6 +119,7 @@ def test_full_queue_accepts_a_replacement():
     assert order(log) == [new]
 
 
+@pytest.mark.slow
 def test_snapshot_restores_places_out_of_order():
     log, keys = busy(), [Overrides(concurrency_key=str(number)) for number in range(520)]
     send(log, "admin", *keys)

@@ -59,6 +59,7 @@ START_WORKER = "import subprocess, time; worker = subprocess.Popen(['sleep', '60
 MARKER = "(exec 2> >(cat > /dev/null; : > marker); sleep 600 > /dev/null &)"
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "script",
     [

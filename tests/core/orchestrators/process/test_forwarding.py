@@ -60,6 +60,7 @@ async def test_long_line_is_split_between_characters(records, tmp_path):
     assert "".join(each["line"] for each in found) == "€" * 60000 + "."
 
 
+@pytest.mark.slow
 async def test_reader_that_stalls_delays_no_job_and_learns_what_it_missed(records, tmp_path, monkeypatch):
     def count(found):
         return sum(each.get("dropped_lines", 1) for each in found)

@@ -89,6 +89,7 @@ async def test_lost_output_does_not_read_as_empty(tmp_path, remains):
             await world.output(job)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("event", "remains", "text", "is_reported"),
     [

@@ -161,6 +161,7 @@ async def test_probe_of_a_dead_process_is_ignored(tmp_path: Path, monkeypatch: p
         assert "ready" not in world.reported()
 
 
+@pytest.mark.slow
 async def test_crash_loop_backs_off_with_one_reason(serving, tmp_path: Path) -> None:
     program = "import os, sys, time\nopen(sys.argv[2] + '/at', 'a').write(f'{time.monotonic()}\\n')\nsys.exit(3)"
     settings = RunnerSettings(backoff_seconds=0.2)

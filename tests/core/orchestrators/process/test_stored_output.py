@@ -89,6 +89,7 @@ def test_output_gives_up_as_much_space_as_is_lacking(tmp_path):
     assert disk.outputs.losses.jobs_with_drops == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [7, 600_000])
 def test_many_small_live_outputs_do_not_displace_another_jobs_stored_one(tmp_path, size):
     disk = Disk(tmp_path, total=8 * MIB)

@@ -31,6 +31,7 @@ print(listener.accept()[0].recv(4096))
 """
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("purpose", [protocol.ForEffects(), protocol.ForObservations(), protocol.ForServices()])
 async def test_runner_rejects_another_user_and_still_serves_its_own(tmp_path, purpose):
     address = LoopbackAddress("127.0.0.1", free_port())

@@ -269,6 +269,7 @@ def test_edit_of_schedules_with_catch_up_says_what_becomes_of_their_times():
     ]
 
 
+@pytest.mark.slow
 def test_schedules_that_move_alike_share_a_preview_unless_their_days_differ(monkeypatch):
     def jobs(hour, count):
         schedules = [{"Schedule": f"0 {hour} * * *", "Alias": f"c{number}"} for number in range(count)]
@@ -291,6 +292,7 @@ def test_schedules_that_move_alike_share_a_preview_unless_their_days_differ(monk
     assert sum("/preview" in path for path in paths) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [{}, {"CatchUpSeconds": 604_800}])
 def test_time_that_a_paused_schedule_passes_over_is_announced_and_can_be_made_up(keys):
     def jobs(day):

@@ -302,6 +302,7 @@ def test_names_come_from_programs(script, name):
     assert job_name(script, {"taken"}) == name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("adapts", [False, True])
 @given(st.text(" \t\r\x1b\x85\u2028\ufeff\xa0#:,-~*&[]{}'\"$é😀a0") | st.sampled_from(["null", "no", "1.10", "<<"]))
 def test_text_stays_text(adapts, text):

@@ -59,6 +59,7 @@ def test_units_agree_with_those_for_manual_installation(name):
     assert {"Wants=network-online.target", "Restart=always", "RestartSec=5"} <= shipped
 
 
+@pytest.mark.slow
 @as_root
 def test_job_for_a_container_gets_a_warning_without_an_orchestrator(machine, listener):
     listener.close()
@@ -67,6 +68,7 @@ def test_job_for_a_container_gets_a_warning_without_an_orchestrator(machine, lis
     assert "warning: boxed: Image makes its runs fail, since no orchestrator was chosen" in done.stderr
 
 
+@pytest.mark.slow
 @as_root
 def test_program_outside_the_services_path_gets_a_warning(machine, listener):
     listener.close()
@@ -75,6 +77,7 @@ def test_program_outside_the_services_path_gets_a_warning(machine, listener):
     assert (done.returncode, re.findall(r"the program of (\w+) is not in", done.stderr)) == (0, ["lost"])
 
 
+@pytest.mark.slow
 @as_root
 def test_dry_run_prints_the_steps_without_secrets_and_changes_nothing(machine, listener):
     listener.close()
@@ -230,6 +233,7 @@ def test_new_alert_url_changes_the_format_but_keeps_edits(machine):
     assert alerts.read_text() == edited
 
 
+@pytest.mark.slow
 @as_root
 def test_installation_can_be_repeated_after_each_step(machine):
     def outcome():

@@ -186,6 +186,7 @@ def test_data_directory_elsewhere_stays_there_if_only_root_can_replace_it(machin
     assert f'ReadWritePaths="-{folder.parent}/100%% data"' in (machine.layout.units / NODE).read_text()
 
 
+@pytest.mark.slow
 def test_relative_data_directory_is_made_absolute_before_the_node_changes_its_folder(machine):
     add_settings(machine, "SlimData__Directory=data")
     machine.install(*CONVERT, count=1)

@@ -121,6 +121,7 @@ def test_simulate_runs_only_the_times_within_the_bounds():
     assert "too short" not in run(given, "")[1]
 
 
+@pytest.mark.slow
 def test_simulate_does_not_add_up_schedules_that_follow_each_other():
     first = HOURLY | {"NotAfter": "2030-01-01T03:30Z"}
     second = HOURLY | {"NotBefore": "2030-01-01T03:30Z"}

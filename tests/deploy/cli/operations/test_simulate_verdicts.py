@@ -267,6 +267,7 @@ def test_verdict(given, options, findings, note, capfd):
     assert notes == note if is_whole_text else note in notes
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("options", "ignored"),
     [

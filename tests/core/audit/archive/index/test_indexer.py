@@ -192,6 +192,7 @@ def test_location_is_outside_the_archive(tmp_path):
 
 
 # If this fails, `audit verify` refuses existing indexes. Such a change needs a new `INDEX_FORMAT`.
+@pytest.mark.slow
 def test_format_is_unchanged(monkeypatch):
     monkeypatch.setattr("secrets.token_hex", lambda size: "00" * size)
     compress = zlib.compress  # nodes have the hashes of the files, which must not depend on the version of zlib

@@ -116,6 +116,7 @@ def test_copy_has_a_deleted_run_that_was_still_stopping_at_the_snapshot(tmp_path
         assert checked(log) == (HistoryStart(), 1)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("seed", range(10))
 def test_copy_from_a_peer_that_is_ahead_has_every_run_although_the_time_stands_still(tmp_path, seed):
     """The log's time stands still while the clock is behind it."""

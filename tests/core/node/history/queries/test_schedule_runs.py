@@ -179,6 +179,7 @@ def never_retried(runs, size):
         runs.add(MINE)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("add_runs", [among_retries_of_others, all_retried, never_retried])
 def test_cost_of_a_page_does_not_grow_with_the_history(tmp_path, add_runs):
     small = steps_of_a_page(tmp_path / "small", 200, add_runs)

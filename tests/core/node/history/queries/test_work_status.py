@@ -98,6 +98,7 @@ def test_failure_that_is_stored_before_its_next_try_is_no_end(log):
             history.work_statuses([run])
 
 
+@pytest.mark.slow
 def test_long_results_need_memory(log):
     ids = []
     for _ in range(200):

@@ -150,6 +150,7 @@ def test_store_waits_for_space_and_then_continues(tmp_path):
         assert checked(tmp_path, records) == (HistoryStart(), 100)
 
 
+@pytest.mark.slow
 def test_old_runs_are_dropped_once_the_log_has_dropped_them(tmp_path, monkeypatch):
     now = time.time_ns() // 1_000_000
     with month_of(tmp_path, 290, Retention(days=10)) as (writer, log, records):

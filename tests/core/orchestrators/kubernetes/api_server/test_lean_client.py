@@ -38,6 +38,7 @@ def test_client_loads_no_models() -> None:
     assert grown < MOST_KIB
 
 
+@pytest.mark.slow
 def test_client_loads_the_table_of_its_models_only_on_demand() -> None:
     assert "kubernetes.client" not in loaded(f"{LEAN}.configuration()")[1]
     program = (

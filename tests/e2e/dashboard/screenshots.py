@@ -19,7 +19,7 @@ from tests.e2e.dashboard.support.showcase import showcase
 
 IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
-    "overview": ("light", 1440, 940),
+    "overview": ("light", 1440, 978),
     "job": ("dark", 1280, 948),
     "runs": ("light", 1280, 561),
     "run": ("light", 1280, 662),

@@ -78,7 +78,7 @@ export function momentView(query) {
       day,
       args,
       { title: "For", kind: "number", cell: (each) => elapsed(at - each[since]) },
-      { ...status, title: "Status now", kind: null },
+      { ...status, title: "Status now", kind: "wraps" },
       error,
       run,
     ];

@@ -94,7 +94,11 @@ class JobSchedule(JsonView):
     """`Api` if it was added at runtime, else what declares it, such as `Configuration`."""
 
     version = _text("Version")
-    """For `if_version`."""
+    """For `if_version`. It is empty in the list of a job's schedules."""
 
     owner = _optional_text("Owner")
     """The caller that added or last replaced it. Only administrators see it."""
+
+    def __eq__(self, other: object) -> bool:
+        """A schedule from a list equals the same one with its `version`."""
+        return isinstance(other, JobSchedule) and {**self.raw, "Version": ""} == {**other.raw, "Version": ""}

@@ -81,6 +81,7 @@ async def test_bounds_are_returned_as_written_by_every_route(clients, role):
     assert TRIAL.items() <= shown.items()
     assert shown["NextExecutionTimestamp"] == ms("2400-03-01T09:00+01:00")
     assert "Ended" not in shown
+    del shown["Version"]  # these lists have none
     assert (await client.get(JOB)).json == [shown]
     jobs = (await client.get("/jobs/status")).json["Definitions"]
     assert [each for job in jobs for each in job["Schedules"]] == [shown]

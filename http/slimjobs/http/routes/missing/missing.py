@@ -47,7 +47,7 @@ group: Final = RouteGroup("runs", external_error="Only internal callers may see 
     "GET /missing",
     "listMissing",
     "List the work that was not done",
-    json_spec(200, "A page of the items that the caller may see.", PageJson([_ITEM], None, 1, 0, 0, 0, 0, False)),
+    json_spec(200, "A page of the items that the caller may see.", PageJson([_ITEM], None, 1, 0, 0, 0, 0, 0, False)),
     right=Right.READ,
     refusals=(*READ, errors.UnknownQueue, errors.UnknownSchedule, 503),
     parameters=(*RUN_FILTERS, JOBS, ITEM, LIMIT, AFTER, WITH_VERSION, STALE),

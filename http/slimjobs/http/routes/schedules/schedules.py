@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -45,7 +45,7 @@ from slimjobs.http.routes.schedules.references import SCHEDULE, invalid_referenc
 from slimjobs.http.routes.triggers.triggers import ENQUEUED
 from slimjobs.projections.schedules.backups import BackupView
 from slimjobs.projections.schedules.listing import schedules_added_by
-from slimjobs.projections.views import Fire, FireList, ScheduleList, ScheduleRow
+from slimjobs.projections.views import Fire, FireList, ScheduleList
 lazy from slimjobs.http.routes.schedules.make_up import make_up
 
 MAX_FIRES: Final = 1000
@@ -139,7 +139,8 @@ async def list_of_owner(
     if not isinstance(reply.value, BackupView):
         return api.refusal(reply, context)
     rows = schedules_added_by(reply.value.backup, arguments[OWNER])
-    return json_array_response(_rendered(api, context, rows), reply.index)
+    now_ms = api.service.wall_ms
+    return json_array_response((schedule_json(row, context.rights, now_ms) for row in rows), reply.index)
 
 
 @group.add(
@@ -159,7 +160,8 @@ async def list_schedules(
     reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return api.refusal(reply, context)
-    return json_array_response(_rendered(api, context, reply.value.rows), reply.index)
+    now_ms = api.service.wall_ms
+    return json_array_response((schedule_json(row, context.rights, now_ms) for row in reply.value.rows), reply.index)
 
 
 @group.add(
@@ -178,13 +180,9 @@ async def show(api: ApiContext, context: RequestContext, arguments: RouteArgumen
     reply = await api.view(ListSchedules(job, schedule=schedule, **context.rights.as_fields()), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return schedule_refusal(api, context, reply, text)
-    [rendered] = _rendered(api, context, reply.value.rows)
-    return json_response(200, rendered, reply.index)
-
-
-def _rendered(api: ApiContext, context: RequestContext, rows: Iterable[ScheduleRow]) -> Iterator[ScheduleJson]:
-    viewer, now_ms = context.rights, api.service.wall_ms
-    return (with_version(api, schedule_json(row, viewer, now_ms), row, viewer) for row in rows)
+    [row] = reply.value.rows
+    rendered = schedule_json(row, context.rights, api.service.wall_ms)
+    return json_response(200, with_version(api, rendered, row, context.rights), reply.index)
 
 
 @group.add(

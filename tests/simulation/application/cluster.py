@@ -151,6 +151,7 @@ class _CallbackConnection:
     """Replaces the connection to the application. It takes its time, and loses some responses."""
 
     body = b""
+    forwarder = None
 
     @classmethod
     async def connect(cls, endpoint, thread):

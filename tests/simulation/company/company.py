@@ -72,7 +72,7 @@ class Company:
         for name in PROGRAMS:
             self.service.job(name, behaviour=self._behave)
         for name in CUSTOMERS:
-            self._subscribe(name)
+            self._subscribe(name, self.hours["report", name], "UTC")
 
     @property
     def admin(self):
@@ -82,11 +82,8 @@ class Company:
     def operator(self):
         return Client(self.service.url, token=self.service.tokens["operator"])
 
-    def _subscribe(self, name):
-        expression = f"0 {self.hours['report', name]} * * *"
-        self.admin.set_schedule(
-            "report", name, expression, time_zone=self.zones["report", name], parameters={"FOR": name}
-        )
+    def _subscribe(self, name, hour, zone):
+        self.admin.set_schedule("report", name, f"0 {hour} * * *", time_zone=zone, parameters={"FOR": name})
 
     def time_of(self, schedule, day):
         """`schedule` is a job with an alias, which is empty for a declared one."""
@@ -97,10 +94,10 @@ class Company:
         now = self.service.now
         days = [now.date() + number * DAY for number in range(-2, 3)]
         to_come = [day for day in days if self.time_of(schedule, day) > now]
-        self.hours[schedule], self.zones[schedule] = hour, zone
         if schedule[1]:
-            self._subscribe(schedule[1])
-        else:
+            self._subscribe(schedule[1], hour, zone)  # first, since the service may refuse it
+        self.hours[schedule], self.zones[schedule] = hour, zone
+        if not schedule[1]:
             self.deploy(self.absent, self._refusing)
         for day in to_come:
             if self.time_of(schedule, day) <= now:

@@ -11,6 +11,7 @@ from .results import EPOCH
 
 HISTORY_FROM: Final = "x-slimfaas-history-from"
 HISTORY_GAPS: Final = "x-slimfaas-history-gaps"
+HISTORY_LOST: Final = "x-slimfaas-history-lost"
 
 
 def gaps_in_period(
@@ -18,13 +19,17 @@ def gaps_in_period(
 ) -> Iterator[tuple[datetime, datetime]]:
     """The start and end of each missing period that a query of `GET /runs` reaches into.
 
-    Every history begins at some time. The period before that counts only if the query has a start.
+    Every history begins at some time. The period before that counts only if the query has a start. So does a period
+    that a restore has lost, since it is never filled.
     """
     fields = {name.lower(): value for name, value in headers}
     starts = (query["from"], query["activeAt"], start_of_day(query.get("day")))
     since = max((each for each in starts if isinstance(each, int)), default=None)
     until = to if isinstance(to := query["to"], int) else math.inf
-    for period in fields.get(HISTORY_GAPS, f"0-{fields.get(HISTORY_FROM, 0)}").split(","):
+    periods = fields.get(HISTORY_GAPS, f"0-{fields.get(HISTORY_FROM, 0)}").split(",")
+    if since is not None and HISTORY_LOST in fields:
+        periods += fields[HISTORY_LOST].split(",")
+    for period in periods:
         start, end = map(int, period.split("-"))
         if start < until and (start > 0 if since is None else max(since, start) < end):
             yield EPOCH + timedelta(milliseconds=start), EPOCH + timedelta(milliseconds=end)

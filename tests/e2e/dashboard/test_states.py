@@ -284,6 +284,24 @@ def test_gap_in_the_history_is_named_where_a_view_reaches_into_it(page, served):
     page.unroute_all(behavior="ignoreErrors")
 
 
+def test_period_that_a_restore_has_lost_is_named_like_a_gap(page, served):
+    start = (int(datetime.now(UTC).timestamp()) * 1000 // HOUR - 5) * HOUR
+
+    def add_lost_period(route):
+        response = route.fetch()
+        lost = {"x-slimfaas-history-lost": f"{start}-{start + HOUR}"}
+        route.fulfill(response=response, headers={**response.headers, **lost})
+
+    page.route(re.compile(r"/(runs|jobs/overview)\?"), add_lost_period)
+    notice = page.locator(".notice", has_text="not in the history")
+    for view in ("/", "runs"):
+        visit(page, f"{served.url}/#{view}")
+        expect(notice).to_contain_text("between")
+    visit(page, f"{served.url}/#runs?from={start + HOUR}")
+    expect(notice).to_have_count(0)
+    page.unroute_all(behavior="ignoreErrors")
+
+
 def test_overdue_job_says_when_it_last_succeeded(page, tmp_path):
     with node(tmp_path, {"nightly": {**SUCCEEDS, "ExpectSuccessSeconds": 1}}) as own:
         own.until_status("nightly", own.trigger("nightly"), "Succeeded")

@@ -14,6 +14,7 @@ from slimjobs.core.decide.errors import OutcomeUnknown
 from slimjobs.core.node.history.rendering import (
     HISTORY_FROM,
     HISTORY_GAPS,
+    HISTORY_LOST,
     HISTORY_PARTIAL,
     OUTPUT_ATTEMPT,
     OUTPUT_SOURCE,
@@ -61,6 +62,11 @@ HEADERS: Final[Mapping[str, Schema]] = {
     HISTORY_GAPS: {
         "description": f"Present if the history also has complete periods before `{HISTORY_FROM}`. It lists all "
         "periods that are missing, oldest first, as `FROM-TO` in Unix ms.",
+        "schema": {"type": "string", "pattern": "^[0-9]+-[0-9]+(,[0-9]+-[0-9]+)*$"},
+    },
+    HISTORY_LOST: {
+        "description": "The periods whose events a restore or a recovery may have lost, as `FROM-TO` in Unix ms. "
+        "Lists and statistics name them, except to external callers.",
         "schema": {"type": "string", "pattern": "^[0-9]+-[0-9]+(,[0-9]+-[0-9]+)*$"},
     },
     HISTORY_PARTIAL: {
@@ -115,6 +121,7 @@ OPTIONAL_HEADERS: Final = frozenset(
         "Idempotent-Replayed",
         "X-SlimFaas-Complete-From",
         HISTORY_GAPS,
+        HISTORY_LOST,
         HISTORY_PARTIAL,
         OUTPUT_ATTEMPT,
         OUTPUT_TRUNCATED,

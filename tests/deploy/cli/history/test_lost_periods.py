@@ -2,12 +2,14 @@
 
 import shlex
 import shutil
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from secrets import token_hex
 from unittest import mock
+from urllib.request import Request, urlopen
 
 import pytest
 
+from slimjobs.client import Client
 from slimjobs.deploy.cli.sources import offline_history
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.testing import Simulation
@@ -275,6 +277,8 @@ def test_backup_of_schedules_leaves_out_all_time_before_the_new_cluster(folder, 
         for source in "", f"--directory {tmp_path}/data":
             assert "so the events before 20" in command(f"history {LOST_DAYS} {source}", 1, **admin).stderr
             command(f"history manual {LOST_DAYS} {source}", **admin)
+        [(start, _)] = gaps_for_client(served, "reader", since=datetime(2024, 7, 4, tzinfo=UTC))
+        assert start.year == 1970
         audit = command(f"schedule audit --from 2024-07-04 --to 2024-07-06 --directory {tmp_path}/data", 1)
         assert "so the events before 20" in audit.stderr
 
@@ -290,6 +294,7 @@ def test_restoring_a_removed_schedule_loses_no_history(tmp_path, monkeypatch):
         sim.advance(timedelta(days=2))
         command(f"restore {tmp_path}/schedules.json", **admin)
         assert command("history --csv --quiet --since 2024-06-01", **admin).stderr == ""
+        assert list(sim.client.runs(since=timedelta(days=30), on_gap=lambda *gap: pytest.fail(str(gap)))) == []
         command("history --since 2024-06-01", SLIMJOBS_URL=sim.url, SLIMJOBS_TOKEN=sim.tokens["reader"])
 
 
@@ -310,3 +315,28 @@ def test_role_is_told_of_schedules_that_a_new_cluster_has_restored(folder):
         command(f"restore {folder}/schedules.json", SLIMJOBS_URL=sim.url, SLIMJOBS_TOKEN=sim.tokens["admin"])
         done = command(f"history {LOST_DAYS}", SLIMJOBS_URL=sim.url, SLIMJOBS_TOKEN=sim.tokens["reader"])
     assert "so the events before 2024-07-06 09:00:00 UTC may be lost" in done.stderr
+
+
+def gaps_for_client(served, caller, **filters):
+    gaps = []
+    list(Client(served.url, token=SECRETS[caller]).runs(on_gap=lambda *gap: gaps.append(gap), **filters))
+    return gaps
+
+
+@pytest.mark.parametrize("caller", ["admin", "reader", "shop"])
+def test_client_names_the_lost_period_as_a_gap(recovered, caller):
+    served, _ = recovered
+    [(start, end)] = gaps_for_client(served, caller, since=datetime(2024, 7, 4, tzinfo=UTC))
+    assert datetime(2024, 7, 3, 3, tzinfo=UTC) < start <= datetime(2024, 7, 3, 4, tzinfo=UTC)
+    assert end == datetime(2024, 7, 6, 9, tzinfo=UTC)
+    assert gaps_for_client(served, caller, since=end) == []
+    assert gaps_for_client(served, caller, until=start) == []
+
+
+@pytest.mark.parametrize("path", ["/runs", "/runs?format=csv", "/changes", "/stats", "/jobs/overview"])
+def test_lists_and_statistics_name_the_lost_period(recovered, path):
+    served, _ = recovered
+    with urlopen(Request(served.url + path, headers={"Authorization": f"Bearer {SECRETS['admin']}"})) as response:
+        start, end = map(int, response.headers["X-SlimFaas-History-Lost"].split("-"))
+    assert datetime.fromtimestamp(end / 1000, UTC) == datetime(2024, 7, 6, 9, tzinfo=UTC)
+    assert datetime.fromtimestamp(start / 1000, UTC).date() == date(2024, 7, 3)

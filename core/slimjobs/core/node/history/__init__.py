@@ -11,6 +11,7 @@ node reports a problem and goes on running jobs.
 - `api` declares the queries and their errors, for callers that must not load SQLite.
 - `filters` parses what users send. `rendering`, `differences` and `csv_export` make what they get.
 - `live` runs the history in a node, and `problems` describes what it lacks. `offline` opens it for commands.
+- `restarts` finds the periods that a restore has lost, for the store and for the other sources of commands.
 
 Only `live` and `copies.backfill` import trio.
 """

@@ -49,6 +49,7 @@ from slimjobs.projections.views import FollowUp, Progress
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
 HISTORY_GAPS: Final = "X-SlimFaas-History-Gaps"
+HISTORY_LOST: Final = "X-SlimFaas-History-Lost"
 HISTORY_PARTIAL: Final = "X-SlimFaas-History-Partial"
 OUTPUT_SOURCE: Final = "X-SlimFaas-Output"
 OUTPUT_ATTEMPT: Final = "X-SlimFaas-Attempt"

@@ -11,10 +11,11 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from slimjobs.client import ClientError
+from slimjobs.core.node.history.restarts import LostPeriod
 from slimjobs.core.work.schedule_past import RESTORE_MS
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import is_admin
-from slimjobs.deploy.cli.reports.restarts import LostPeriod
+from slimjobs.deploy.cli.reports.restarts import describe_lost
 from slimjobs.deploy.cli.reports.unknown_names import schedule_id_of
 from slimjobs.deploy.cli.sources.history_source import HistorySource, SchedulesUnknown
 lazy from slimjobs.core.machine.leader.timetable_cache import TimetableCache
@@ -33,14 +34,14 @@ def judge_lost_periods(
         try:
             job = _job_that_was_due(source, period, where)
         except (ClientError, SchedulesUnknown) as error:  # a proxy may forbid the routes of schedules
-            notes.append(f"{period.describe()}; it is unknown whether a schedule was due in that time: {error}")
+            notes.append(f"{describe_lost(period)}; it is unknown whether a schedule was due in that time: {error}")
             continue
         if job is not None:
-            errors.append(f"{period.describe()}, and a schedule was due for '{job}' in that time")
+            errors.append(f"{describe_lost(period)}, and a schedule was due for '{job}' in that time")
         elif _may_follow_hidden_schedule(source, period, where):
-            errors.append(f"{period.describe()}, and a schedule that starts '{where.job}' may have been due then")
+            errors.append(f"{describe_lost(period)}, and a schedule that starts '{where.job}' may have been due then")
         else:
-            notes.append(period.describe())
+            notes.append(describe_lost(period))
     return notes, errors
 
 

@@ -1,49 +1,24 @@
-"""Finds the periods that a restore or a recovery has lost. They are no gaps, since the log goes on from what was left.
-
-    3 July 03:00   the last event before the nightly backup
-    5 July         the job fails, and then the disk is lost
-    6 July 09:00   the backup is restored
-
-The *lost period* is 3 July 03:00 to 6 July 09:00. A backup of only the schedules has no history. If a new cluster has
-restored one, all time before that cluster's first start is lost.
-"""
+"""Asks a source for the periods that a restore or a recovery has lost (see `core.node.history.restarts`)."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from slimjobs.client import ClientError
+from slimjobs.core.node.history.restarts import LostPeriod, first_founding, lost_periods
 from slimjobs.core.work.schedule_past import RESTORE_MS
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.sources.history_source import HistorySource
-from slimjobs.deploy.cli.sources.restart import Restart
-lazy from slimjobs.core.node.backups.document import SLIMFAAS
 
 
-class LostPeriod(NamedTuple):
-    first: int
-    """Just after the last event that was left; 0 if there is none."""
-    last: int
-    """The exclusive end."""
-    recovered_at: int
-    may_be_import: bool = False
-    """The caller may not see what was restored. It may have been only schedules, such as those of SlimFaas."""
-
-    def overlaps(self, first: int, last: int) -> bool:
-        return max(first, self.first) < min(last, self.last)
-
-    def fails_request(self, since: int | None, last: int) -> bool:
-        """Whether a due schedule makes this request fail. As with a gap, only its end counts if it has no start."""
-        return self.overlaps(last - 1 if since is None else since, last)
-
-    def describe(self) -> str:
-        if self.first:
-            period = f"from {local_time(self.first, dated=True)} until then"
-        else:
-            period = f"before {local_time(self.last, dated=True)}"
-        when = local_time(self.recovered_at, dated=True)
-        return f"the service was restored or recovered at {when}, so the events {period} may be lost"
+def describe_lost(lost: LostPeriod) -> str:
+    if lost.first:
+        period = f"from {local_time(lost.first, dated=True)} until then"
+    else:
+        period = f"before {local_time(lost.last, dated=True)}"
+    when = local_time(lost.recovered_at, dated=True)
+    return f"the service was restored or recovered at {when}, so the events {period} may be lost"
 
 
 class Restarts(NamedTuple):
@@ -85,45 +60,6 @@ def _restarts_for(source: HistorySource, first: int, last: int) -> Restarts:
     lost = [each._replace(may_be_import=each.recovered_at in of_unknown_kind) for each in periods]
     founded_at = first_start.at if first_start and first_start.at > first else None
     return Restarts(founded_at, lost)
-
-
-def first_founding(restarts: Sequence[Restart]) -> Restart | None:
-    """The service's first start, if `restarts` reach back that far. Each later founding is a recovery."""
-    return next((each for each in restarts if each.is_founding), None)
-
-
-def lost_periods(
-    restarts: Sequence[Restart],
-    first_start: Restart | None,
-    period: tuple[int, int],
-    last_event_before: Callable[[int], int],
-) -> list[LostPeriod]:
-    """The lost periods that overlap `period`, oldest first. `last_event_before` returns 0 if there is no event."""
-    recoveries = {each.at for each in restarts if each is not first_start and each.may_be_recovery}
-    lost = []
-    if first_start is not None:
-        restored_at = _restore_of_former_cluster(restarts)
-        if restored_at is not None:
-            lost.append(LostPeriod(0, first_start.at, restored_at))
-    previous = 0
-    for at in sorted(recoveries):
-        if at > period[0]:
-            last_event = max(previous, last_event_before(at))
-            lost.append(LostPeriod(last_event + 1 if last_event else 0, at, at))
-        previous = at
-    return [each for each in lost if each.overlaps(*period)]
-
-
-def _restore_of_former_cluster(restarts: Sequence[Restart]) -> int | None:
-    """When the schedules of a cluster were first restored whose history this service lacks.
-
-    The service's own backup replaces no history, and neither does one that SlimFaas has written.
-    """
-    own = {each.cluster for each in restarts if each.is_founding}
-    foreign = [each for each in restarts if each.cluster not in own]
-    if not foreign:
-        return None
-    return next((each.at for each in foreign if each.cluster != SLIMFAAS), None)
 
 
 def _start_of_history(source: HistorySource) -> int:

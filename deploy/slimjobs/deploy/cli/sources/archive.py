@@ -16,6 +16,7 @@ from slimjobs.core.audit.archive.seeds import GapSeed
 from slimjobs.core.audit.archive.stores import open_store
 from slimjobs.core.audit.archive.view import ArchiveView, MissingEntries, open_view
 from slimjobs.core.node.history.api import HistoryError
+from slimjobs.core.node.history.restarts import Restart
 from slimjobs.deploy.cli.arguments.filters import NO_END, HistoryFilter
 from slimjobs.deploy.cli.arguments.options import MAX_MS, MIN_TIME_MS, ArchiveLocation
 from slimjobs.deploy.cli.client import Row
@@ -24,7 +25,6 @@ from slimjobs.deploy.cli.sources.event_log import restarts_in
 from slimjobs.deploy.cli.sources.history_source import Listing, SchedulesUnknown
 from slimjobs.deploy.cli.sources.offline import plain_json
 from slimjobs.deploy.cli.sources.offline_history import OfflineHistory, schedule_rows
-from slimjobs.deploy.cli.sources.restart import Restart
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.record import Record

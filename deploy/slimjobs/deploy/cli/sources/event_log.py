@@ -8,8 +8,8 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
+from slimjobs.core.node.history.restarts import Restart
 from slimjobs.deploy.cli.arguments.options import MAX_MS, MIN_TIME_MS
-from slimjobs.deploy.cli.sources.restart import Restart
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.cluster import ClusterFounded

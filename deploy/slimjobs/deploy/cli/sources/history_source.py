@@ -8,9 +8,9 @@ from typing import Final, Literal
 
 from slimjobs.deploy.cli.client import Row, print_warning
 from slimjobs.deploy.exits import CommandError, ExitCode
+lazy from slimjobs.core.node.history.restarts import Restart
 lazy from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 lazy from slimjobs.deploy.cli.printing.tables import local_time
-lazy from slimjobs.deploy.cli.sources.restart import Restart
 
 PAGE_ROWS: Final = 500
 

@@ -214,7 +214,12 @@ RUN_FILTERS: Final = (
     parameters.DAY,
 )
 
-START_HEADERS: Final = (rendering.HISTORY_FROM, rendering.HISTORY_GAPS, rendering.HISTORY_PARTIAL)
+START_HEADERS: Final = (
+    rendering.HISTORY_FROM,
+    rendering.HISTORY_GAPS,
+    rendering.HISTORY_LOST,
+    rendering.HISTORY_PARTIAL,
+)
 REFUSALS: Final = (*READ, 503)
 
 group: Final = RouteGroup("history", right=Right.SEE)
@@ -354,7 +359,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
     def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread: there may be 10,000 steps
         result = history.stats(where)
         steps = b",".join(msgspec.json.encode(step) for step in result.value)
-        return HttpResponse(200, b"[%b]\n" % steps, JSON, start_headers(result.start), result.index)
+        return HttpResponse(200, b"[%b]\n" % steps, JSON, start_headers(result.start, result.lost), result.index)
 
     return await api.read_history_alone(context, encoded, stale=stale)
 

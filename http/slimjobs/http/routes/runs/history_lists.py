@@ -15,7 +15,7 @@ import msgspec
 
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryUnavailable
 from slimjobs.core.node.history.csv_export import csv_rows
-from slimjobs.core.node.history.rendering import HISTORY_FROM, HISTORY_GAPS, HISTORY_PARTIAL
+from slimjobs.core.node.history.rendering import HISTORY_FROM, HISTORY_GAPS, HISTORY_LOST, HISTORY_PARTIAL
 from slimjobs.core.ports import OutputUnavailable
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.middleware.negotiation import preferred
@@ -25,7 +25,7 @@ from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE
 from slimjobs.http.routes.parameters import CONTINUE, STALE, Parameter, RouteArguments, bad_request, integer, one_of
 from slimjobs.http.routes.runs.runs import MAX_ROWS, NO_SNIFFING, next_link
 from slimjobs.projections.history.gaps import gaps_of, has_lost_rows
-from slimjobs.projections.history.views import HistoryResult, HistoryStart
+from slimjobs.projections.history.views import HistoryResult, HistoryStart, Period
 
 DEFAULT_ROWS: Final = 100
 MAX_EXPORTED: Final = 1_000_000_000
@@ -54,11 +54,13 @@ LIMIT: Final = integer(
 LIST_PARAMETERS: Final[tuple[Parameter[object], ...]] = (LIMIT, CONTINUE, FORMAT, STALE)
 
 
-def start_headers(start: HistoryStart) -> tuple[Header, ...]:
+def start_headers(start: HistoryStart, lost: tuple[Period, ...] = ()) -> tuple[Header, ...]:
     """The headers that say where the history begins, and what it lacks."""
     values = {HISTORY_FROM: b"%d" % start.at}
     if start.gaps:
         values[HISTORY_GAPS] = b",".join(b"%d-%d" % (gap.from_ms, gap.to_ms) for gap in gaps_of(start))
+    if lost:
+        values[HISTORY_LOST] = b",".join(b"%d-%d" % period for period in lost)
     if start.partial:
         values[HISTORY_PARTIAL] = b"true"
     return tuple((name.lower().encode(), value) for name, value in values.items())
@@ -106,7 +108,7 @@ class HistoryList[Item](msgspec.Struct, frozen=True):
             page = await self._page(api, context, limit or DEFAULT_ROWS, before, stale)
             link = next_link(f"/{self.name}", arguments, None if page.next is None else str(page.next))
             items = list(map(self.add_state, page.value))
-            return json_response(200, items, page.index, (*headers, *start_headers(page.start), *link))
+            return json_response(200, items, page.index, (*headers, *start_headers(page.start, page.lost), *link))
         # The first page decides the status and the headers.
         limit = 1 if arguments.request.method == "HEAD" else limit or MAX_EXPORTED
         as_csv, rows = form == "csv", min(limit, EXPORT_PAGE_ROWS)
@@ -115,7 +117,7 @@ class HistoryList[Item](msgspec.Struct, frozen=True):
             raise HistoryUnavailable(
                 f"{MAX_CONCURRENT_EXPORTS} exports are already running, which is the limit. Try again."
             )
-        headers += (*start_headers(first.start), NO_SNIFFING)
+        headers += (*start_headers(first.start, first.lost), NO_SNIFFING)
         if as_csv:
             headers += ((b"content-disposition", b'attachment; filename="%b.csv"' % self.name.encode()),)
         chunks = self._export(api, context, first, limit, as_csv=as_csv)
@@ -129,7 +131,7 @@ class HistoryList[Item](msgspec.Struct, frozen=True):
     def _encode(self, page: HistoryResult[list[Item]], *, as_csv: bool, is_first: bool) -> HistoryResult[_EncodedPage]:
         items = list(map(self.add_state, page.value))
         content = self.to_csv(items, is_first) if as_csv else msgspec.json.Encoder().encode_lines(items)
-        return HistoryResult(_EncodedPage(content, len(items)), page.start, page.index, page.next)
+        return HistoryResult(_EncodedPage(content, len(items)), page.start, page.index, page.next, lost=page.lost)
 
     async def _export(
         self,

@@ -248,8 +248,9 @@ async def show_overview(api: ApiContext, context: RequestContext, arguments: par
         unstarted=[_run_json(run, viewer) for run in page.oldest_unstarted],
         paused_jobs=api.service.paused_jobs((row.version.name for row in page.rows), viewer),
     )
-    start = HistoryStart(at=axis.now_ms) if past is None else past.start  # without the history, no past is covered
-    return json_response(200, overview, index, start_headers(start))
+    # Without the history, no past is covered.
+    headers = start_headers(HistoryStart(at=axis.now_ms)) if past is None else start_headers(past.start, past.lost)
+    return json_response(200, overview, index, headers)
 
 
 def _axis(arguments: parameters.RouteArguments, now_ms: int) -> Axis:

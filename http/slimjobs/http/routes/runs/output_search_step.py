@@ -116,7 +116,7 @@ async def search_step(
         search = OutputSearch(text, ignore_case, targets)
         findings = await _ask_orchestrator(api, search)
         body = await _step_json(page, search, findings, start, context.rights)
-    return json_response(200, body, page.index, start_headers(page.start))
+    return json_response(200, body, page.index, start_headers(page.start, page.lost))
 
 
 def _target_of(past: PastAttempt, start: Cursor | None, viewer: Rights) -> SearchTarget:

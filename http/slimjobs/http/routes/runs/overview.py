@@ -47,7 +47,7 @@ _EXAMPLE: Final = OutcomeJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED,
 async def list_recent(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread
         result = history.recent(arguments[LIMIT])
-        return json_response(200, result.value, result.index, start_headers(result.start))
+        return json_response(200, result.value, result.index, start_headers(result.start, result.lost))
 
     return await api.read_history(context, encoded, stale=arguments[STALE])
 
@@ -75,4 +75,4 @@ async def show_loads(api: ApiContext, context: RequestContext, arguments: RouteA
     if job is not None and (refusal := await api.forbidden(job, context, stale)) is not None:
         return refusal
     result = await api.read_history(context, lambda history: history.loads(at, job), stale=stale)
-    return json_response(200, result.value, result.index, start_headers(result.start))
+    return json_response(200, result.value, result.index, start_headers(result.start, result.lost))

@@ -10,7 +10,7 @@ Read `reader` first. It answers the simple queries itself, and passes the others
   `schedule_inputs` has the former inputs of schedules.
 - `make_ups` finds the other runs for a scheduled time, and `schedule_edits` the other ids of an edited schedule.
 - `unresolved` lists the failures that nobody has dealt with. `last_successes` tells it which schedules have recovered.
-- `skips` lists the times that schedules have skipped.
+- `skips` lists the times that schedules have skipped, and `lost` the periods that restores have lost.
 - `overview` reports on all jobs at once, and `groups` on the items of a group.
 - `last_runs`, `lanes` and `skip_marks` give the overview each job's last run, and its runs and skips on a time axis.
 - `retries` selects the runs to repeat, and `superseded` finds those that would write old input over newer.

@@ -21,6 +21,7 @@ from slimjobs.core.node.history.queries import conditions as history_conditions
 from slimjobs.core.node.history.queries import overview
 from slimjobs.core.node.history.queries.failures import failure_fields, while_they_fit
 from slimjobs.core.node.history.queries.groups import progress_of, without_hidden_groups
+from slimjobs.core.node.history.queries.lost import find_lost_periods
 from slimjobs.core.node.history.queries.parameter_filter import parameter_error
 from slimjobs.core.node.history.queries.schedule_runs import newest_of_schedule
 from slimjobs.core.node.history.queries.triggers import TriggerReader
@@ -138,7 +139,9 @@ class HistoryReader:
             connection.rollback()
 
     def _result[T](self, value: T, cursor: int | None = None) -> views.HistoryResult[T]:
-        return views.HistoryResult(value, self.progress.start, self.progress.index, cursor, self.progress.at)
+        progress = self.progress
+        lost = find_lost_periods(self.tables, progress.start, progress.at) if self._scope.viewer.has_role else ()
+        return views.HistoryResult(value, progress.start, progress.index, cursor, progress.at, lost)
 
     def _search(
         self, selected: views.RunFilter, before: int | None = None

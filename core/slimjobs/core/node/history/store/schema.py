@@ -71,6 +71,11 @@ IS_OUTCOME: Final = (
     f" AND reason IS NOT '{CANCELLED}'"
 )
 
+# The action of a change has no column, so this searches the encoded body for an empty job and the action.
+IS_RESTART: Final = "kind = 'Cluster' AND (instr(body, X'{}') OR instr(body, X'{}'))".format(
+    *((msgspec.msgpack.encode("") + msgspec.msgpack.encode(action)).hex() for action in ("Founded", "Restored"))
+)
+
 # Several columns hold more than their names say. Released stores have these values, so they stay. Give new data a table
 # of its own.
 #
@@ -116,7 +121,7 @@ CREATE INDEX dependencies_by_name ON dependencies (name);
 
 # Stores of releases up to 0.9.0 have the same schema version, but lack these tables.
 # They do not fill them either; `upgrade` does that afterwards. `links` explains all but `skips`.
-_ADDED_TABLES: Final = """
+_ADDED_TABLES: Final = f"""
 CREATE TABLE IF NOT EXISTS skips (seq INTEGER PRIMARY KEY, at, job, schedule, last, private, body);
 CREATE INDEX IF NOT EXISTS skips_by_schedule ON skips (schedule);
 CREATE TABLE IF NOT EXISTS origins (seq INTEGER PRIMARY KEY, schedule, instant, root, source);
@@ -141,6 +146,7 @@ CREATE TRIGGER IF NOT EXISTS drop_links_of_skip AFTER DELETE ON skips BEGIN
 CREATE TABLE IF NOT EXISTS late_successes (seq INTEGER PRIMARY KEY);
 CREATE TRIGGER IF NOT EXISTS drop_late_success AFTER DELETE ON runs BEGIN
     DELETE FROM late_successes WHERE seq = old.seq; END;
+CREATE INDEX IF NOT EXISTS restarts ON changes (at) WHERE {IS_RESTART};
 """
 
 _DAMAGE_CODES: Final = frozenset(

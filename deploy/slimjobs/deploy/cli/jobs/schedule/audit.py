@@ -13,9 +13,10 @@ from typing import Final
 from slimjobs.core.audit.schedules import MAX_FIRES_PER_PASS, AuditLine, InstantOutcome, ScheduleAudit, partial_lines
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.node.history.restarts import LostPeriod, first_founding, lost_periods
 from slimjobs.deploy.cli.arguments.options import MAX_MS, ArchiveLocation, LogLocation
 from slimjobs.deploy.cli.printing.tables import print_line
-from slimjobs.deploy.cli.reports.restarts import LostPeriod, first_founding, lost_periods
+from slimjobs.deploy.cli.reports.restarts import describe_lost
 from slimjobs.deploy.cli.sources.event_log import LOG_ERRORS, LogCompacted, Replayer, open_replayer, retry_if_compacted
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -102,9 +103,9 @@ def _audit(
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
     for each in lost:
         if each in with_due_time and each.fails_request(from_ms or None, to_ms + 1):
-            gaps.append(f"{each.describe()}, and a schedule was due in that time")
+            gaps.append(f"{describe_lost(each)}, and a schedule was due in that time")
         else:
-            print_stderr(f"slimjobs: {each.describe()}")
+            print_stderr(f"slimjobs: {describe_lost(each)}")
     words = {verdict: verdict.name.lower().replace("_", " ") for verdict in InstantOutcome}
     summary = ", ".join(f"{counts[verdict]} {word}" for verdict, word in words.items() if counts[verdict])
     if gaps:

@@ -166,7 +166,8 @@ export async function getJson(path, query) {
 /** The periods that the history lacks, as a response names them. The one before its beginning is from 0. */
 function gapsOf({ headers }) {
   const periods = headers.get("X-SlimFaas-History-Gaps") ?? `0-${headers.get("X-SlimFaas-History-From") ?? 0}`;
-  return periods
+  const lost = headers.get("X-SlimFaas-History-Lost") ?? "0-0";
+  return `${periods},${lost}`
     .split(",")
     .map((period) => period.split("-").map(Number))
     .map(([from, to]) => ({ from, to }))

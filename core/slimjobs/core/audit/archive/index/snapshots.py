@@ -7,15 +7,24 @@ releases compare their snapshots. So every later release folds the same lines in
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import cached_property
-from typing import Final
+from typing import Final, override
 
 import msgspec
 
 from slimjobs.core.audit.archive.errors import ArchiveError, ArchiveMismatch
 from slimjobs.core.audit.archive.index.files import ObjectStore, decode_object
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.notifications import (
+    NotificationDelivered,
+    NotificationGivenUp,
+    NotificationReleased,
+    WebhookFailing,
+)
 from slimjobs.eventlog.events.record import CHAIN_START
+from slimjobs.projections.notifications.health import HOLD_BACK_LEVEL
+from slimjobs.projections.notifications.tables import Notifications
 from slimjobs.projections.runs.idempotency_keys import Keys
 from slimjobs.projections.runs.tables import keep_finished
 from slimjobs.projections.snapshot import restore, snapshot_frames
@@ -35,35 +44,69 @@ class ArchivedSnapshot(msgspec.Struct, frozen=True):
     sha256: bytes
 
 
+class _PartialNotifications(Notifications):
+    """Missing work decides whether a run's end is sent, for example as `Recovered`. A replay that begins without that
+    work therefore meets events about notifications that it does not have.
+    """
+
+    @override
+    def release(self, event: NotificationReleased, cluster: str, index: int, at: int) -> None:
+        with suppress(KeyError):
+            super().release(event, cluster, index, at)
+
+    @override
+    def remove(self, event: NotificationDelivered | NotificationGivenUp, at: int) -> None:
+        with suppress(KeyError):
+            super().remove(event, at)
+
+    @override
+    def mark_failing(self, event: WebhookFailing, at: int) -> None:
+        with suppress(KeyError):
+            super().mark_failing(event, at)
+
+
 def encode_state(state: State) -> bytes:
     """Encode a snapshot for the index.
 
-    This clears the state's hash chain, idempotency keys and missing work: no replay needs them.
+    This clears the state's hash chain, idempotency keys and missing work, and what depends on that work. No replay
+    shows them. The state can still be folded further.
     """
     state.chain, state.keys = CHAIN_START, Keys()
     for table in (state.undone, state.failed_runs, state.failed_names, state.given_up, state.unlisted, state.overtaken):
         table.clear()
     state.failed_due_times.clear()
     state.failed_items.clear()
+    _accept_unknown_notifications(state)
     if state.level >= LIST_LEVEL:
         _clear_work(state)
+    if state.level >= HOLD_BACK_LEVEL:
+        state.notifications.queues.clear()
+        for name in list(state.health.by_name):
+            state.health.give_up(name, lambda _: True)
     return b"".join(snapshot_frames(state))
 
 
+def _accept_unknown_notifications(state: State) -> State:
+    queues = state.notifications.queues
+    state.notifications = _PartialNotifications()
+    state.notifications.queues = queues
+    return state
+
+
 def _clear_work(state: State) -> None:
-    """A run's `work` is a digest of input."""
+    """A run's `work` is a digest of input. Its `first_admission` comes from the missing work."""
     for run in state.active.values():
-        run.work = b""
+        run.work, run.first_admission = b"", 0
     for run_id in list(state.finished):
         run = unpack_finished(state.finished[run_id])
-        if run.work:
-            run.work = b""
+        if run.work or run.first_admission:
+            run.work, run.first_admission = b"", 0
             keep_finished(state, run)
     for run_id in list(state.queued):
         packed = state.queued[run_id]
         queued = unpack_queued(packed)
-        if queued.work:
-            queued.work = b""
+        if queued.work or queued.first_admission:
+            queued.work, queued.first_admission = b"", 0
             numbers = queued_numbers(packed)
             state.queued[run_id] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
 
@@ -118,4 +161,4 @@ class SnapshotCatalog:
         """The state in a snapshot. Besides `ArchiveError`, this raises `UnreadableSnapshot`."""
         if snapshot.level > EVENT_LEVEL:
             raise ArchiveMismatch(f"a snapshot has event level {snapshot.level}; use a newer version of slimjobs")
-        return restore([self._objects.get(snapshot.sha256)])
+        return _accept_unknown_notifications(restore([self._objects.get(snapshot.sha256)]))

@@ -47,11 +47,6 @@ def parts_of(work):
     return [work._replace(job=job) for job in GROUPS["night"]["GroupOf"]] if work.job == "night" else [work]
 
 
-def _alerted_job(work):
-    is_item = work.day or "/" in work.subject
-    return next((name for name, keys in GROUPS.items() if is_item and work.job in keys["GroupOf"]), work.job)
-
-
 class Company:
     def __init__(self, seed, random, retention, open_service=Simulation):
         self.random, self.ledger = random, Ledger()
@@ -63,6 +58,7 @@ class Company:
         self.failures = []  # the work and the id of each failed run
         self.to_look_up = set()  # only the company can know whether this work is done
         self.numbers = count(1)
+        self._without_group = set()  # items that have failed in a retry of their own, after their group was given up
         self._works = {}  # by the id of a run
         self._due_until = dict.fromkeys(HOURS, START)
         self._read_attempts, self._read_messages = set(), 0
@@ -158,7 +154,11 @@ class Company:
         for _, read, entry in sorted(entries, key=lambda entry: entry[0]):
             read(entry)
         if not self.unfinished():
-            self.ledger.judge_rest(self.faults(), _alerted_job)
+            self.ledger.judge_rest(self.faults(), self._alerted_job)
+
+    def _alerted_job(self, work):
+        is_item = (work.day or "/" in work.subject) and work not in self._without_group
+        return next((name for name, keys in GROUPS.items() if is_item and work.job in keys["GroupOf"]), work.job)
 
     def _ask_for_due_times(self):
         """The times that fall due while a declared schedule is absent are wanted once it returns."""
@@ -192,6 +192,10 @@ class Company:
         elif run.reason != "Cancelled":
             self.failures.append((work, run.id))
             if not run.requeued_as:
+                if run.group:
+                    self._without_group.discard(work)
+                elif work in self.ledger.given_up:
+                    self._without_group.add(work)
                 self.ledger.fail(work)
                 for job in PROGRAMS[work.job].get("OnFailure", ()):
                     self.ledger.ask(work._replace(job=job))

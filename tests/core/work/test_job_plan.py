@@ -131,3 +131,13 @@ def test_passed_over_time_counts_once_it_has_a_run(runs, expected, succeeded):
     planned = plan([edit(DUE + HOUR, Expression="0 9 * * *")], runs)
     assert outcomes(planned) == expected
     assert planned.succeeded == succeeded
+
+
+@pytest.mark.parametrize("make", [plan_job, plan_schedule])
+def test_run_from_before_the_addition_is_not_taken_for_a_nearby_time(make):
+    """The alias had a schedule for 05:00 before. Only new time zone data shifts the time of a run."""
+    times = {"Expression": "0 7,19 * * *", "TimeZone": "Europe/Paris"}
+    again = schedule(Schedule=times["Expression"], TimeZone="Europe/Paris", Alias="acme")
+    former = run(**dict.fromkeys(("ScheduledTimestamp", "InQueueTimestamp", "FinishTimestamp"), DUE - HOUR))
+    planned = plan([change("Added", DUE - 1000, **times)], [former], [again], make=make)
+    assert [each.planned.instant for each in planned.open_times if each.planned.needs_run] == [DUE, DUE + 12 * HOUR]

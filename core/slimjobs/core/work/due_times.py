@@ -42,7 +42,9 @@ def time_of(schedule: SchedulePast, instant: int, recorded_day: str = "") -> Sch
     """The time of a run, a skip or a missing item."""
     span = schedule.span_at(instant)
     recurrences = [span.recurrence, *schedule.recurrences()] if span.is_added else schedule.recurrences()
-    return _recorded_time(tuple(map(timetable_of, recurrences)), instant, recorded_day)
+    time = _recorded_time(tuple(map(timetable_of, recurrences)), instant, recorded_day)
+    # Before the addition, an instant that no plan has is one of a removed schedule, not one that zone data has shifted.
+    return time if span.is_added else _time_in(time.timetable, instant, recorded_day)
 
 
 def regular_times(schedule: SchedulePast, period: Period) -> Iterator[ScheduledTime]:

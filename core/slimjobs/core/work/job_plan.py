@@ -246,7 +246,7 @@ class _Planner:
             to_come = keys_to_come(schedule, period.now)
             successes = set(self._runs[schedule].successes)
             for key, times in self._times_by_key(schedule, period).items():
-                if key in successes:
+                if key in successes and not self._is_outside_life(schedule, times):
                     plan.succeeded += 1
                     continue
                 judged = self._judge(schedule, times, period.now, is_to_come=key in to_come)
@@ -324,7 +324,8 @@ class _Planner:
         due = [time for time, reason in reasons.items() if reason is None]
         time = _deciding_time(due or times, runs, owed)
         judged = self._open_time(schedule, time, runs, self._doubt(schedule, time.instant, runs, now))
-        if judged.planned.state is PieceOutcome.SUCCEEDED and (due or not self._is_named):
+        is_counted = not (self._is_named or self._is_outside_life(schedule, times))
+        if judged.planned.state is PieceOutcome.SUCCEEDED and (due or is_counted):
             return judged
         if (reason := reasons[time]) is not None:
             return reason
@@ -338,6 +339,11 @@ class _Planner:
         if runs or (span.is_added and span.doubt is None):
             return judged
         return _with_other_runs(judged, self._runs_by_day[day_key(time.timetable, time.day)])
+
+    def _is_outside_life(self, schedule: SchedulePast, times: Sequence[ScheduledTime]) -> bool:
+        """A plan for the whole job leaves these times out, even if one has succeeded."""
+        bounds = schedule.present.bounds
+        return not any(schedule.span_at(time.instant).is_added and time.is_within(bounds) for time in times)
 
     def _runs_of(self, schedule: SchedulePast, times: Sequence[ScheduledTime]) -> Iterator[InstantRun]:
         """After a move from weeks to days, say, a run with another key may have done the day too."""

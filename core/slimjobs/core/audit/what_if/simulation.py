@@ -25,6 +25,7 @@ from slimjobs.core.audit.what_if.figures import PeriodMeter
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.definitions import decide_configuration
+from slimjobs.core.decide.dismissal import next_cancellations
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.pools import end_due_holds, next_hold_end
 from slimjobs.core.decide.recovery import recover
@@ -221,6 +222,9 @@ class WhatIfSimulation:
         """Let everything happen that comes before the record with this index and time."""
         state, by_position, by_time = self.state, self._ends_by_position, self._ends_by_time
         while True:
+            if cancellations := next_cancellations(state, self._limits):  # of tries that a success has made needless
+                self._apply(cancellations)
+                continue
             if state.groups.ending and not self._awaits_recorded_step() and self._take_group_step():
                 continue
             position, position_at = by_position[0][:2] if by_position and by_position[0][0] < index else (index, at)

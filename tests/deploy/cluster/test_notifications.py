@@ -166,5 +166,6 @@ def test_group_and_its_requeued_item_fail_once_and_recover(tmp_path):
             assert "JobRecovered" in served.get("/events?job=imports")
     for outcome in ("FirstFailure", "Recovered"):
         assert sent["item", outcome]["Output"].startswith("signing in with ")
-        assert sent["imports", outcome]["Output"] is None
+    assert sent["imports", "FirstFailure"]["Output"] == sent["item", "FirstFailure"]["Output"]
+    assert sent["imports", "Recovered"]["Output"] is None
     assert not any(VALUE.encode() in each.body for each in ops.requests)

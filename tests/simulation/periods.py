@@ -376,8 +376,15 @@ class Periods(Incidents):
         return bool(done) or job.waits > 0
 
     def _repairable_items(self):
-        missing = (item for _, item in self._items() if item.state == "Missing")
-        return [each for each in missing if self._names_unknown_times or not each.may_have_run]
+        items = [item for _, item in self._items()]
+        missing = [each for each in items if each.state == "Missing"]
+        if self._names_unknown_times:
+            return missing
+        # While a time may be another customer's, a period doubts all times before its schedule's last edit.
+        doubted = {each.schedule.schedule for each in items if each.may_have_run and each.is_outdated}
+        if self._makes_up_period:
+            missing = [e for e in missing if e.schedule.schedule not in doubted or e.instant > e.schedule.added_at]
+        return [each for each in missing if not each.may_have_run]
 
     # The end ----------------------------------------------------------------------------------------------------------
 
@@ -410,7 +417,8 @@ class Periods(Incidents):
             if not self._make_up() or not self._repairable_items():
                 break
             self._work_off()
-        assert not self._repairable_items(), f"the command leaves {self._repairable_items()}"
+        left = [(each.id, each.cause, each.day) for each in self._repairable_items()]
+        assert not left, f"the command leaves {left}"
         self._work_off()
 
 

@@ -14,12 +14,24 @@ def reason_to_leave_out(customer, time):
     return "skipped by Forbid" if time.is_dropped_by_forbid else ""
 
 
-def planned_state(customer, time):
-    """The state that a plan must give this time. None stands for not listing it."""
+def planned_states(customer, time):
+    """The states that a plan may give this time. None stands for not listing it."""
     if reason_to_leave_out(customer, time) or time.state == "Succeeded":
-        return None
-    is_edited = time.state == "Failed" and time.deciding_run.input_at <= customer.input_changed_at
-    return "Missed" if is_edited else time.state
+        return {None}
+    is_edited = time.runs and time.deciding_run.input_at <= customer.input_changed_at
+    failed = "Missed" if is_edited else "Failed"
+    if time.state == "Cancelled" and _may_be_missing_again(customer, time):
+        return {"Cancelled", failed}
+    return {failed if time.state == "Failed" else time.state}
+
+
+def _may_be_missing_again(customer, time):
+    """Cancelling a retry or a make-up gives nothing up. This model does not know if a dismissal has done so since."""
+    is_repetition = len(time.runs) > 1 or (time.instant, time.deciding_run.id) in customer.made_up
+    later = (each for each in customer.times.values() if each.instant > time.instant)
+    return is_repetition and not any(
+        run.is_by_schedule and run.state == "Succeeded" for each in later for run in each.runs
+    )
 
 
 def check_plan(customers, listed, succeeded, days, count_case):
@@ -31,8 +43,8 @@ def check_plan(customers, listed, succeeded, days, count_case):
             if time.day not in days:
                 continue
             state = unexpected.pop((customer.alias, time.instant), None)
-            expected = planned_state(customer, time)
-            assert state == expected, f"the plan has {time} of {customer} as {state}, not {expected}"
+            expected = planned_states(customer, time)
+            assert state in expected, f"the plan has {time} of {customer} as {state}, not {expected}"
             reason = reason_to_leave_out(customer, time)
             successes += not reason and time.state == "Succeeded"
             if state or reason or time.runs:

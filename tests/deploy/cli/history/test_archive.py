@@ -2,10 +2,13 @@
 
 import json
 import shutil
+from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
 
+from slimjobs.core.audit.archive.errors import ArchiveUnavailable
+from slimjobs.core.audit.archive.sources import DirectorySource
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunFailed, RunSucceeded, parse_run_id
 from slimjobs.eventlog.raft import Entry, EntryKind
@@ -171,13 +174,20 @@ def test_archive_with_a_late_start_has_history_but_no_state(made, tmp_path):
         assert "use --directory" in error
 
 
+def is_deleted(data, index):
+    """A dropped entry can still be archived until its segment is gone."""
+    with suppress(ArchiveUnavailable):
+        return DirectorySource(data).page(index, accept_gap=True).first > index
+    return False
+
+
 def test_dropped_entries_become_a_signed_gap(made, tmp_path):
     data, target = tmp_path / "data", tmp_path / "archive"
     with node(data, {"fail": FAILING}, SlimData__RetentionDays=f"{1 / 86_400:.8f}") as running:
         command = ("archive", str(target), "--key", str(made.key), "--url", running.url)
         last = json.loads(succeeds(*command, "--no-report", "--json"))["LastIndex"]
         running.trigger("fail")
-        running.until(lambda: read_log(data).start().first_index > last + 1, "retention drops what is not archived")
+        running.until(lambda: is_deleted(data, last + 1), "retention drops what is not archived")
         assert "--accept-gap" in fails(1, *command[:4], "--directory", data)
         assert f"the entries {last + 1} to " in slimjobs(*command).stderr
         late = slimjobs("archive", str(tmp_path / "late"), *command[2:], "--no-report")

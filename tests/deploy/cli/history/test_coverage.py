@@ -121,8 +121,8 @@ def test_summary_names_every_filter_in_one_line(sim):
         "--active-at 2024-07-01T02:00:00Z --day 2024-07-01 --caller bob --reason Cancelled --schedule nightly "
         "--group mfrggzdfmztwq2lk --search 'a; b' --concurrency-key acme --param WHO=acme"
     )
-    assert of_runs.count(" --") + len(["job", "kind"]) == len(HistoryFilter._fields)
-    for listing, filters in ("history", of_runs), ("changes", "--kind Queue"):
+    assert of_runs.count(" --") + len(["job", "jobs", "kind"]) == len(HistoryFilter._fields)
+    for listing, filters in ("history", of_runs), ("history", "'billing*'"), ("changes", "--kind Queue"):
         _, summary = split_summary(command(f"{listing} {filters} --json", **as_caller(sim, "admin")).stderr)
         assert summary["filters"] == filters
     stderr = command("history --json --search 'a\n\x1b[2J'", **as_caller(sim, "admin")).stderr

@@ -104,7 +104,7 @@ def test_alias_needs_its_job(served, tmp_path):
         assert "needs its job" in command("history --schedule customer-17", *source, code=2).stderr
         assert "names the job" in command("history listed --schedule timed/customer-17", *source, code=2).stderr
     for selection in ("timed --schedule customer-17", "--schedule timed/customer-17"):
-        assert command(f"retry {selection} --dry-run", *at).stdout == "1 run would be retried\n"
+        assert command(f"retry {selection} --status Succeeded --dry-run", *at).stdout == "1 run would be retried\n"
 
 
 def write_archive(folder, *, is_indexed, keep_values):

@@ -9,6 +9,7 @@ import socket
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from itertools import count
+from secrets import token_hex
 from types import SimpleNamespace
 from urllib.parse import urlsplit
 
@@ -58,7 +59,7 @@ def service(sim, monkeypatch):
     client.retry_runs(status="Failed")
     sim.advance(60)
     sim.job("pay", exit_codes=[1])
-    failed = client.wait(client.trigger("pay"))
+    failed = client.wait(client.trigger("pay", args=[token_hex(4)]))  # no other test's run does the same work
     typed_at = count(failed.raw["FinishTimestamp"] / 1000, 0.011)  # no two commands resolve a duration alike
     monkeypatch.setattr(options, "time", SimpleNamespace(time=typed_at.__next__))
     sim.job("pay", exit_codes=[0])

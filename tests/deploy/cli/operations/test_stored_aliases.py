@@ -35,7 +35,8 @@ def test_alias_survives_both_kinds_of_backup(tmp_path):
     for directory in "recovered", "empty":
         with node(tmp_path / directory, JOBS, SlimData__Name="a") as new:
             command("restore", tmp_path / "schedules.json", "--url", new.ready().url)
-            assert [each.raw for each in new.client.schedules("report")] == [stored]
+            [listed] = new.client.schedules("report")
+            assert listed.raw | {"Version": stored["Version"]} == stored  # a list has no versions
             assert new.client.set_schedule("report", ALIAS, LEAP_DAY).raw == stored
             assert len(list(new.client.schedules("report"))) == 1
 

@@ -108,7 +108,8 @@ def survive_without_descriptors(node, started):
 
 def test_service_survives_refusals(service):
     node, started = service
-    survive_without_tasks(node, started)
-    survive_without_descriptors(node, started)
-    for each in reversed(started):
-        each.stop()
+    with node:  # adds its last messages to a failure
+        survive_without_tasks(node, started)
+        survive_without_descriptors(node, started)
+        for each in reversed(started):
+            each.stop()

@@ -9,11 +9,11 @@ import os
 
 import pytest
 
-from slimjobs.core.node.backups.document import SLIMFAAS, UnusableBackup, errors_of, head_of, read
+from slimjobs.core.node.backups.document import UnusableBackup, errors_of, head_of, read
 from slimjobs.core.node.backups.folder import BackupFolder
 from slimjobs.core.node.backups.reading import read_any
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
-from slimjobs.eventlog.events.schedules import BackupRestored
+from slimjobs.eventlog.events.schedules import SLIMFAAS, BackupRestored
 from slimjobs.projections.schedules.backups import Backup
 from tests.core.node.backups.support.slimfaas import (
     DAILY,

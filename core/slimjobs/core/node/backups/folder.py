@@ -15,10 +15,10 @@ from typing import BinaryIO, Final
 import msgspec
 import structlog
 
-from slimjobs.core.node.backups.document import SLIMFAAS, BackupHead, UnusableBackup, document_parts
+from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, document_parts
 from slimjobs.core.node.backups.policy import BackupAction, next_action
 from slimjobs.core.node.backups.reading import BackupSummary, read_any, read_summary
-from slimjobs.eventlog.events.schedules import BackupRestored
+from slimjobs.eventlog.events.schedules import SLIMFAAS, BackupRestored
 from slimjobs.eventlog.plural import plural
 from slimjobs.eventlog.storage.files import write_atomically
 

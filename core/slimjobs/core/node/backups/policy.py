@@ -17,9 +17,9 @@ from __future__ import annotations
 
 import enum
 
-from slimjobs.core.node.backups.document import SLIMFAAS, BackupHead
+from slimjobs.core.node.backups.document import BackupHead
 from slimjobs.core.node.backups.reading import BackupSummary
-from slimjobs.eventlog.events.schedules import BackupRestored
+from slimjobs.eventlog.events.schedules import SLIMFAAS, BackupRestored
 
 
 class BackupAction(enum.Enum):

@@ -19,14 +19,13 @@ from slimjobs.core.json.nesting import decode_json
 from slimjobs.core.json.tree import printable
 from slimjobs.core.node.backups import memory_pack
 from slimjobs.core.node.backups.document import (
-    SLIMFAAS,
     ConvertedBackup,
     UnusableBackup,
     check_schedule,
     checksum,
 )
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES
-from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
+from slimjobs.eventlog.events.schedules import SLIMFAAS, ScheduleId, schedule_id_text
 from slimjobs.eventlog.plural import plural
 
 MAX_BYTES: Final = 4 << 20

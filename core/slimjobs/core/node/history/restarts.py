@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-lazy from slimjobs.core.node.backups.document import SLIMFAAS
+from slimjobs.eventlog.events.schedules import SLIMFAAS
 
 
 class Restart(NamedTuple):

@@ -22,6 +22,7 @@ from slimjobs.core.node.history.store.name_index import CREATE_NAME_INDEX
 from slimjobs.eventlog import paths
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import ParameterType
+from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunSucceeded
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
 from slimjobs.projections.history.rows import StoredChange, StoredRun, StoredTrigger
@@ -73,7 +74,7 @@ IS_OUTCOME: Final = (
 
 # The action of a change has no column, so this searches the encoded body for an empty job and the action.
 IS_RESTART: Final = "kind = 'Cluster' AND (instr(body, X'{}') OR instr(body, X'{}'))".format(
-    *((msgspec.msgpack.encode("") + msgspec.msgpack.encode(action)).hex() for action in ("Founded", "Restored"))
+    *((encode("") + encode(action)).hex() for action in ("Founded", "Restored"))
 )
 
 # Several columns hold more than their names say. Released stores have these values, so they stay. Give new data a table

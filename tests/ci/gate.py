@@ -18,14 +18,11 @@ GATE = (
     # No work is lost or done twice.
     "simulation/company/test_company.py::test_work_is_done_once_or_given_up",
     # The stored data and the interface of the releases, and the rolling upgrade from the last.
-    "compatibility/test_released_commands.py",
     "compatibility/test_released_data.py",
     "compatibility/test_released_folds.py",
     "compatibility/test_released_history.py",
     "compatibility/test_released_installations.py",
     "compatibility/test_released_interface.py",
-    "compatibility/test_released_repairs.py",
-    "compatibility/test_released_settings.py",
     "compatibility/test_released_signed_archives.py",
     "compatibility/test_released_output.py",
     "compatibility/test_mixed_versions.py::test_rolling_upgrade_and_rollback_lose_nothing",

@@ -7,7 +7,7 @@ import pytest
 
 from tests.simulation.periods import Periods
 
-SEEDS = (2, 4, 1900000, 1900008, 1900024, 1900035, 1900044, 1900064, 1900088, 1910030, 2000004)
+SEEDS = (2, 4, 1900000, 1900008, 1900024, 1900035, 1900044, 1900064, 1900088, 1910030, 2000004, 3300009)
 """1900035 has three nodes. In 1910030, new bounds drop a day that may have run, and a later edit includes it."""
 
 PERIODS = ("days", "weeks", "months")

@@ -82,12 +82,12 @@ def test_commands_input_and_environment(tmp_path, system):
 def test_adapted_jobs_write_the_same_files_but_report_failures(tmp_path):
     out = tmp_path / "out"
     scripts = {
-        "seq": "seq 3 | gzip -n > whole",
+        "gzip": "seq 3 | gzip -n > whole",
         "false": "false | gzip -n > empty",
         "yes": "yes | head -n 2 > early",
-        "echo": r"echo 'a\tb' | cat > escapes",
-        "printf": r"printf '\%s,' {a,b} | cat > braces",
-        "cat": "cat | tr a-z A-Z > input%one%two",
+        "cat-echo": r"echo 'a\tb' | cat > escapes",
+        "cat-printf": r"printf '\%s,' {a,b} | cat > braces",
+        "tr": "cat | tr a-z A-Z > input%one%two",
         "touch": "touch quiet && echo shown >/dev/null 2>&1",
     }
 

@@ -55,6 +55,36 @@ def test_cancelled_run_is_repeated_unless_its_input_has_succeeded_since(company)
     assert company.done("pay") == ["acme", "globex"]
 
 
+@pytest.mark.parametrize("has_keys", [False, True])
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_equal_runs_that_never_started_are_cancelled_and_repeated_one_by_one(company, has_keys, is_paused):
+    client, later = company.client, timedelta(hours=1)
+    runs = [client.trigger("pay", ["acme"], key=f"{n}" if has_keys else None, not_before=later).id for n in range(3)]
+    if is_paused:
+        client.pause_queue("pay")
+    for _ in range(1 + is_paused):
+        for position in (1, 2, 0):
+            client.cancel(cancelled := runs[position])
+            runs[position] = client.retry(cancelled).id
+            assert company.objection(cancelled) == ("UnderWay", runs[position])
+            company.wait()
+    client.resume_queue("pay")
+    assert company.done("pay") == ["acme"] * 3
+
+
+def test_cancelled_retry_of_a_dismissed_failure_is_done_by_a_run_from_before_its_cancellation(company):
+    failed = company.failed("pay", "acme")
+    company.client.dismiss("pay")
+    company.client.pause_queue("pay")
+    retry = company.client.retry(failed).id
+    again = company.client.trigger("pay", ["acme"]).id
+    company.client.cancel(retry)
+    assert company.objection(retry) == ("UnderWay", again)
+    company.client.resume_queue("pay")
+    assert company.done("pay") == ["acme"]
+    assert company.objection(retry) == ("Done", again)
+
+
 def test_earlier_success_does_not_do_a_later_failure(company):
     first = company.failed("pay", "acme")
     success = company.succeeded("pay", "acme")

@@ -29,10 +29,15 @@ def standing_of(lists: UnfinishedWorks, request: RunRequest, first: RunId | None
         scheduled_at=request.scheduled_at,
     )
     standing = standing_of_retry(lists, retry, first)
-    if standing.entry is None and standing.unfinished in state.active and not names_parent(request.overrides):
+    if standing.unfinished in state.active and is_plain_and_unlisted(standing, request):
         # Without an entry, only the history knows whether that run began after the failure.
         return standing._replace(unfinished=None)
     return standing
+
+
+def is_plain_and_unlisted(standing: Standing, request: RunRequest) -> bool:
+    """Whether no item has its work, and it is no follow-up. Only its input then relates other runs to it."""
+    return standing.entry is None and not names_parent(request.overrides)
 
 
 def is_for_schedule(request: RunRequest) -> bool:
@@ -54,6 +59,7 @@ def has_changed(state: State, trigger: Trigger) -> bool:
     for request in trigger.runs:
         if request.listing not in (Listing.NOT_CHECKED, Listing.ELSEWHERE) and not is_for_schedule(request):
             standing = standing_of(lists, request)
-            if standing.unfinished is not None or listing_of(standing, request.retry_of) is not request.listing:
+            is_under_way = standing.unfinished is not None and not is_plain_and_unlisted(standing, request)
+            if is_under_way or listing_of(standing, request.retry_of) is not request.listing:
                 return True
     return False

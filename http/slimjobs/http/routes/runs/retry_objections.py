@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import Listing
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.decide.runs.listings import is_for_schedule, listing_of, standing_of
+from slimjobs.core.decide.runs.listings import is_for_schedule, is_plain_and_unlisted, listing_of, standing_of
 from slimjobs.core.decide.runs.retries import retry_request
 from slimjobs.core.decide.runs.retry_check import RetryIntent
 from slimjobs.core.machine.stepping import StepBudget, Steps
@@ -141,6 +141,8 @@ class _StateReader:
             if of_item.entry is not None:
                 standing = of_item
                 listing = self._name_work(source, standing.work)
+        elif source.has_never_started and is_plain_and_unlisted(standing, request):
+            standing = standing._replace(unfinished=None)  # only the history knows when that run was sent
         findings.listings[source.id] = listing
         # Whoever has cancelled 300 equal runs, and retries them, wants 300 again. Only failures are merged.
         has_failed = source.status is HistoryStatus.FAILED and source.reason != CANCELLED

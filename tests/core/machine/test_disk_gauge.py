@@ -116,6 +116,16 @@ def test_slow_preallocation_is_not_a_full_disk():
     assert type(world.value_of(token)) is RunsAccepted
 
 
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_lack_of_writable_bytes_is_a_problem_only_if_preallocation_has_failed(has_failed):
+    world, usage = World({"job": definition(1, KEPT)}), GaugedDisk().gauge.space
+    wait(world, 2)
+    world.turn(replace(usage, writable_bytes=usage.headroom, allocation_failed=has_failed))
+    for _ in range(3):
+        world.pass_time(DEMAND_WAIT_NS // 2)
+    assert any("disk is full" in each for each in world.machine.problems(world.now)) == has_failed
+
+
 def test_request_that_times_out_during_preallocation_queues_nothing_and_blocks_nothing():
     world, usage = World({"job": definition(1, KEPT)}), GaugedDisk().gauge.space
     wait(world, 2)

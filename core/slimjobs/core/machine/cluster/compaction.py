@@ -338,8 +338,9 @@ class Compaction:
         problems = [
             Problem(f"The disk of {name} is full, so it may fall behind. {REMEDY}", kind, name=name) for name in full
         ]
-        # Writable bytes run out for a moment whenever a burst of writes outruns preallocation.
-        if is_refusing or (self._full_since_ns is not None and now.monotonic_ns - self._full_since_ns >= SECOND_NS):
+        # A healthy disk is low too whenever a burst of writes outruns preallocation.
+        is_lasting = self._full_since_ns is not None and now.monotonic_ns - self._full_since_ns >= SECOND_NS
+        if is_refusing or (is_lasting and disk.is_full):
             text = f"This node's disk is full: new work gets 507 while it leads. {REMEDY}"
             problems.insert(0, Problem(text, ProblemKind.DISK_FULL))
         self.problems = tuple(problems)

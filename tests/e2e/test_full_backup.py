@@ -79,6 +79,7 @@ def fill(member, shift):
         "/runs/status": [f"/runs/status?id={','.join(run for _, run in listed)}"],
         "/runs/{id}/comparison": [f"/runs/{failed}/comparison"],
         "/runs/{id}/logs": [f"/runs/{failed}/logs"],
+        "/logs": ["/logs?job=fail&grep=broke"],
         "/missing": [f"/missing?job={job}" for job in JOBS if job != LOAD],
         "/stats": [f"/stats?from={hour - 3_600_000}&to={hour + 3_600_000}"],
         "/changes": [f"/changes?to={now}"],

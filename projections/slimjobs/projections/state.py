@@ -381,6 +381,12 @@ class Run(msgspec.Struct, array_like=True):
         return enqueued.requeues if type(enqueued) is RunEnqueued else 0
 
     @property
+    def inherited_first_id(self) -> str:
+        """See `RunEnqueued`."""
+        enqueued = self.events[0].event
+        return enqueued.inherited_first_id if type(enqueued) is RunEnqueued else ""
+
+    @property
     def first_id(self) -> RunId | None:
         """The run with which the work began, if that is known. Its notifications name the same one."""
         return self.first_try if self.requeues else self.run

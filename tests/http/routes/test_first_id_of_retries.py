@@ -88,6 +88,28 @@ async def test_each_item_keeps_its_own_in_the_retries_of_its_group(operator, orc
     assert orchestrator.first_ids[await operator.retry(items[0], 0)] == ann
 
 
+@pytest.mark.slow
+async def test_tries_of_an_item_keep_it_in_the_retry_of_its_group(operator, orchestrator):
+    group = await trigger(operator.client, "flakes", {"Items": [{}]})
+    [first] = await operator.listed(f"group={group}")
+    await in_status(operator.client, first, "Running")
+    await operator.post(f"/runs/{group}/cancel")
+    await in_status(operator.client, group, "Failed")
+    [item] = await operator.listed(f"group={await operator.retry(group)}")
+    await fail_all_tries(operator, item)
+    assert list(orchestrator.first_ids.values()) == [first] * 5
+
+
+@pytest.mark.slow
+async def test_item_keeps_it_after_the_history_has_lost_the_first_group(operator, orchestrator, tmp_path):
+    group, ann = await operator.failed_group("ann")
+    second, _ = await operator.fail_items(await operator.retry(group))
+    with closing(sqlite3.connect(tmp_path / "data" / "history.sqlite", isolation_level=None)) as store:
+        store.execute("DELETE FROM runs WHERE id IN (?, ?)", (parse_run_id(group), parse_run_id(ann)))
+    await operator.fail_items(await operator.retry(second))
+    assert list(orchestrator.first_ids.values()).count(ann) == 3
+
+
 async def test_each_end_of_a_parent_gives_its_follow_up_a_new_one(operator, orchestrator):
     group, _ = await operator.failed_group("ann")
     [alarm] = await operator.listed("job=alarm")

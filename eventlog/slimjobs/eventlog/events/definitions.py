@@ -314,7 +314,10 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     Tries and retries keep this.
     """
     first_id: str = ""
-    """For the retry of a failure: the id of the run with which its work began. The job gets it as its first id."""
+    """For the retry of a failure: the id of the run with which its work began. The job gets it as its first id.
+
+    An item leaves it out if that is the run which it repeats. That saves 2 MiB in a retry of 10,000 items.
+    """
     is_newest: bool = False
     """For the retry of a run whose age no list has, such as a cancelled one: the check has found no newer input."""
 

@@ -176,6 +176,13 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
         """By when the run must have succeeded (Unix ms)."""
         return None if self.due_time is None else self.due_time.deadline
 
+    @property
+    def inherited_first_id(self) -> str:
+        """For the retry of a failure: the id of the run with which its work began. Otherwise it is empty."""
+        if self.overrides.first_id or self.group is None or self.retry_of is None or self.requeues:
+            return self.overrides.first_id
+        return run_id_text(self.retry_of)
+
 
 @event("GroupEnqueued", archive="run items")
 @added(3)

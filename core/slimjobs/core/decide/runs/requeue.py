@@ -87,7 +87,7 @@ def _next_try(state: State, run: Run, policy: Requeue, wall_ms: int, *, has_jitt
     return replace(
         enqueued,
         run=new,
-        overrides=replace(enqueued.overrides, not_before=not_before),
+        overrides=replace(enqueued.overrides, not_before=not_before, first_id=enqueued.inherited_first_id),
         retry_of=run.run,
         requeues=enqueued.requeues + 1,
     )

@@ -100,7 +100,7 @@ def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, wanted: set
     while page := list(read_with_state(tables, triggers, select, group, after)):
         for row, trigger, first_run, _ in page:
             if wanted is None or row.seq in wanted:
-                overrides = overrides_of_retry(trigger.overrides, first_run or row.id)
+                overrides = overrides_of_retry(trigger.overrides, first_run)  # see `RunEnqueued.inherited_first_id`
                 items.requests.append(ItemRequest(jobs.setdefault(row.job, row.job), overrides, row.id))
                 items.first_runs += first_run or b""
             else:

@@ -8,9 +8,10 @@ While that run is unfinished, it is an objection to the album's retry. After its
 
 from __future__ import annotations
 
+from array import array
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
-from itertools import batched
+from itertools import batched, chain
 from typing import Final
 
 from slimjobs.core.decide.commands import ItemRequest
@@ -43,29 +44,31 @@ def objections_to_items(
     """See `HistoryQueries`. A group gets one objection of each kind."""
     found: dict[RunId, dict[ObjectionKind, Objection]] = defaultdict(dict)
     items: dict[int, RunId] = {}
-    groups: dict[int, RunId] = {}
+    groups: dict[RunId, array[int]] = defaultdict(lambda: array("q"))
     for row in _rows(tables, runs):
         if not row.is_group:
             items[row.seq] = row.id
         for seq, state in _undone_items(tables, row):
-            groups[seq] = row.id
+            groups[row.id].append(seq)
             kind = _OF_OWN_RETRY.get(state)
             if kind is not None and kind not in found[row.id]:
                 (item,) = tables.at(StoredRun, "runs", [seq])
                 found[row.id][kind] = Objection(kind, newest_retry(tables, ALL_ROWS, item))
-    for seq, objection in judge_items(tables, items.keys() | groups.keys(), take_memory).objections.items():
-        if seq in items:
-            found[items[seq]][objection.kind] = objection
-        if seq in groups and objection.kind is not ObjectionKind.DONE:
-            found[groups[seq]].setdefault(objection.kind, objection)
+    objections = judge_items(tables, chain(items, *groups.values()), take_memory).objections
+    for seq in items.keys() & objections.keys():
+        found[items[seq]][objections[seq].kind] = objections[seq]
+    for group, seqs in groups.items():
+        for objection in filter(None, map(objections.get, seqs)):
+            if objection.kind is not ObjectionKind.DONE:
+                found[group].setdefault(objection.kind, objection)
     return {run: list(by_kind.values()) for run, by_kind in found.items()}
 
 
 def triggers_for_items(tables: Tables, taken: Collection[RunId], take_memory: Callable[[int], bool]) -> set[RunId]:
     """The failed plain runs among `taken` that were to do an item which another of these runs repeats."""
-    seqs: list[int] = []
+    seqs = array("q")
     for row in _rows(tables, taken):
-        seqs += (seq for seq, _ in _undone_items(tables, row))
+        seqs.extend(seq for seq, _ in _undone_items(tables, row))
         if row.status is not HistoryStatus.SUCCEEDED and (row.group or row.retry_of) and not row.is_group:
             seqs.append(row.seq)
     return judge_items(tables, seqs, take_memory).failed_triggers.intersection(taken)
@@ -78,28 +81,29 @@ def items_to_retry(
     select = f"SELECT sum(length(body)) FROM triggers WHERE seq IN (SELECT seq FROM {failed_items('?')})"
     if len(groups) > 1 and sum(tables.number(select, (each,)) for each in groups) > max_bytes:
         raise too_many_bytes("overrides of the items of the matching groups", max_bytes)
-    wanted = _without_success(tables, groups, take_memory) if skips.done_items else None
+    done = _done_by_triggers(tables, groups, take_memory) if skips.done_items else None
     triggers = TriggerReader(tables, take_memory)
-    return {group: _items_of(tables, triggers, group, wanted) for group in groups}
+    return {group: _items_of(tables, triggers, group, done) for group in groups}
 
 
-def _without_success(tables: Tables, groups: list[RunId], take_memory: Callable[[int], bool]) -> set[int]:
-    """The `seq` of the items that neither a retry nor a plain trigger has done."""
-    seqs = {seq for row in _rows(tables, groups) for seq, _ in _undone_items(tables, row)}
+def _done_by_triggers(tables: Tables, groups: list[RunId], take_memory: Callable[[int], bool]) -> set[int]:
+    """The `seq` of the items that no retry has done, but a plain trigger."""
+    seqs = (seq for row in _rows(tables, groups) for seq, _ in _undone_items(tables, row))
     objections = judge_items(tables, seqs, take_memory).objections
-    return seqs.difference(seq for seq, each in objections.items() if each.kind is ObjectionKind.DONE)
+    return {seq for seq, each in objections.items() if each.kind is ObjectionKind.DONE}
 
 
-def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, wanted: set[int] | None) -> ItemsToRetry:
-    """Without `wanted`, all failed items are repeated."""
-    select = f"""SELECT seq, {first_run_of("item")} AS first_run, {PieceState.UNDONE} AS state
+def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, done: set[int] | None) -> ItemsToRetry:
+    """Leaves out `done`, and the items that a retry has done. Without `done`, all failed items are repeated."""
+    state_of_item = PieceState.UNDONE if done is None else work_state("item")
+    select = f"""SELECT seq, {first_run_of("item")} AS first_run, {state_of_item} AS state
         FROM {failed_items("?")} AND seq > ? ORDER BY seq LIMIT {_PAGE_ROWS}"""
     items = ItemsToRetry()
     jobs: dict[str, str] = {}  # the items share each name's text
     after = -1
     while page := list(read_with_state(tables, triggers, select, group, after)):
-        for row, trigger, first_run, _ in page:
-            if wanted is None or row.seq in wanted:
+        for row, trigger, first_run, state in page:
+            if done is None or (state is not PieceState.DONE and row.seq not in done):
                 overrides = overrides_of_retry(trigger.overrides, first_run)  # see `RunEnqueued.inherited_first_id`
                 items.requests.append(ItemRequest(jobs.setdefault(row.job, row.job), overrides, row.id))
                 items.first_runs += first_run or b""

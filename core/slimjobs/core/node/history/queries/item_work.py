@@ -15,9 +15,9 @@ from __future__ import annotations
 
 from bisect import insort
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
-from itertools import chain, takewhile
+from itertools import batched, chain, takewhile
 from typing import Final
 
 import msgspec
@@ -38,6 +38,7 @@ _IS_ITEM: Final = "typeof(schedule) = 'text'"
 """SQL for whether the row `runs` is the last try of an item."""
 
 _BYTES_PER_RUN: Final = 500
+_PAGE_ROWS: Final = 200
 
 
 class _Work(msgspec.Struct, gc=False):
@@ -152,19 +153,42 @@ class _EqualRuns:
         return (run for run, trigger in self._failed if oldest.get(trigger.is_external, LAST_SEQ) < trigger.first)
 
 
-def judge_items(tables: Tables, seqs: Collection[int], take_memory: Callable[[int], bool]) -> ItemVerdicts:
+def judge_items(tables: Tables, seqs: Iterable[int], take_memory: Callable[[int], bool]) -> ItemVerdicts:
     """What plain triggers have done for those of these unsuccessful runs that are items, or retries of items.
 
     Runs count whether or not the caller may see them. Raises `HistoryUnavailable`.
     """
-    by_job: dict[str, set[int]] = defaultdict(set)
+    search_begin = cache(partial(_search_begin, tables))
+    by_job: dict[tuple[str, int], set[int]] = defaultdict(set)
     select = f"SELECT job, seq FROM runs WHERE seq IN {EACH}"
-    for job, seq in tables.tuples(tuple[str, int], "job, seq", select, (json_array(seqs),)):
-        by_job[job].add(seq)
+    for page in batched(seqs, _PAGE_ROWS, strict=False):
+        for job, seq in tables.tuples(tuple[str, int], "job, seq", select, (json_array(page),)):
+            if (begin := search_begin(job)) is not None:
+                by_job[job, begin].add(seq)
     verdicts = ItemVerdicts()
-    for job, asked in by_job.items():
-        _Search(tables, job, take_memory).add_verdicts(asked, verdicts)
+    for (job, begin), asked in by_job.items():
+        _Search(tables, job, take_memory).add_verdicts(asked, begin, verdicts)
     return verdicts
+
+
+def _search_begin(tables: Tables, job: str) -> int | None:
+    """The `seq` of the oldest group in which an item of the job has failed. None if no plain trigger has followed."""
+    failed = f"runs INDEXED BY runs_by_status WHERE {NOT_SUCCEEDED} AND job = ? AND {_IS_ITEM}"
+    of_group = "SELECT seq FROM runs INDEXED BY runs_by_id WHERE id = from_hex(failed.schedule)"
+    select = f"""SELECT min(coalesce(({of_group}), oldest))
+        FROM (SELECT schedule, min(seq) AS oldest FROM {failed} GROUP BY schedule) AS failed"""
+    begin = tables.value(select, (job,))
+    if not isinstance(begin, int):
+        return None
+    where = _plain_triggers(job, begin)
+    has_trigger = tables.value(f"SELECT 1 FROM runs INDEXED BY runs_by_job WHERE {where.sql}", where.parameters)
+    return begin if has_trigger else None
+
+
+def _plain_triggers(job: str, after: int) -> Conditions:
+    where = Conditions()
+    where.add(f"job = ? AND seq > ? AND NOT {_IS_ITEM} AND retry_of IS NULL", job, after)
+    return where
 
 
 class _Search:
@@ -179,10 +203,7 @@ class _Search:
         self._works: dict[RunId, _Work] = {}
         """The work of each unsuccessful run so far, which its retries continue."""
 
-    def add_verdicts(self, asked: set[int], verdicts: ItemVerdicts) -> None:
-        begin = self._first_failed_group()
-        if begin is None:
-            return
+    def add_verdicts(self, asked: set[int], begin: int, verdicts: ItemVerdicts) -> None:
         by_input: dict[bytes, _EqualRuns] = {}
         items: dict[bytes, dict[int, _Work]] = defaultdict(dict)
         for row, found in self._runs_with(self._triggered_again(asked, begin), begin):
@@ -198,21 +219,9 @@ class _Search:
             verdicts.objections.update((seq, item.objection) for seq, item in by_seq.items() if item.objection)
             verdicts.failed_triggers.update(by_input[digest].failed_triggers(by_seq.values()))
 
-    def _first_failed_group(self) -> int | None:
-        """The `seq` of the oldest group in which an item of the job has failed. Older runs concern no item."""
-        failed = f"runs INDEXED BY runs_by_status WHERE {NOT_SUCCEEDED} AND job = ? AND {_IS_ITEM}"
-        of_group = "SELECT seq FROM runs INDEXED BY runs_by_id WHERE id = from_hex(failed.schedule)"
-        select = f"""SELECT min(coalesce(({of_group}), oldest))
-            FROM (SELECT schedule, min(seq) AS oldest FROM {failed} GROUP BY schedule) AS failed"""
-        begin = self._tables.value(select, (self._job,))
-        return begin if isinstance(begin, int) else None
-
     def _triggered_again(self, asked: set[int], begin: int) -> set[RunInput]:
         """The inputs of these runs that a plain trigger has had too. Mostly there are none."""
-        where = Conditions()
-        where.add(f"job = ? AND seq > ? AND NOT {_IS_ITEM} AND retry_of IS NULL", self._job, begin)
-        if not self._tables.value(f"SELECT 1 FROM runs INDEXED BY runs_by_job WHERE {where.sql}", where.parameters):
-            return set()
+        where = _plain_triggers(self._job, begin)
         wanted = {found for _, found in self._inputs.inputs(asked)}
         return {found for page in self._inputs.matching(where, wanted) for found in page.values()}
 

@@ -70,6 +70,20 @@ async def test_budget_releases_free_heap_before_it_refuses():
     assert budget.allows(MIB)
 
 
+async def test_measurement_near_the_capacity_releases_free_heap_only_after_growth(autojump_clock):
+    used, releases = [20 * MIB], []
+    budget = MemoryBudget(RESERVE_BYTES + 40 * MIB, lambda: releases.append(used.pop()))
+    budget.used = lambda: used[-1]
+    assert budget.measure().free == 20 * MIB
+    used += [35 * MIB, 38 * MIB]
+    assert budget.measure().free == 5 * MIB
+    await trio.sleep(10)
+    assert budget.measure().free == 5 * MIB
+    assert releases == [38 * MIB]
+    used.append(37 * MIB)
+    assert budget.measure().free == 5 * MIB
+
+
 async def test_socket_buffers_count_and_connections_are_shed(tmp_path, autojump_clock):
     (tmp_path / "memory.stat").write_text(f"anon 1\nsock {30 * MIB}\nshmem 0\n")
     budget, excess = budget_with(10 * MIB, cgroup=tmp_path), []

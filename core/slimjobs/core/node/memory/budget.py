@@ -38,6 +38,8 @@ GROWTH_BYTES_PER_SECOND: Final = 100 << 20
 MIN_INTERVAL_SECONDS: Final = 0.05
 MAX_INTERVAL_SECONDS: Final = 2.0
 RELEASE_INTERVAL_SECONDS: Final = 0.25
+RELEASE_STEP_BYTES: Final = 1 << 20
+"""Near the capacity, free heap is released after so much growth. A large request's garbage could get it refused."""
 
 PROBLEM_SECONDS: Final = 30.0
 """How long a refused request is listed as a problem."""
@@ -113,6 +115,8 @@ class MemoryBudget:
         self._guard_bytes = guard_bytes
         self._socket_bytes = 0
         self._released_at = self._refused_at = -math.inf
+        self._most_free = 0
+        """The most that was free since the last release."""
 
     @property
     def capacity(self) -> int:
@@ -134,12 +138,16 @@ class MemoryBudget:
         if free < needed and trio.current_time() >= self._released_at + RELEASE_INTERVAL_SECONDS:
             self._release()
             self._released_at = trio.current_time()
-            free = self.capacity - self.used()
+            free = self._most_free = self.capacity - self.used()
         return free
 
     def measure(self) -> MemoryMeasured:
         """The measurement by which the machine accepts or refuses new work."""
-        return MemoryMeasured(self.free(), self.refuses_requests, self._guard_bytes)
+        free = self.free()
+        self._most_free = max(self._most_free, free)
+        if free < min(RESERVE_BYTES, self._most_free - RELEASE_STEP_BYTES):
+            free = self.free(RESERVE_BYTES)
+        return MemoryMeasured(free, self.refuses_requests, self._guard_bytes)
 
     def reservation(self, share: Share) -> Reservation:
         """An empty reservation for one task."""

@@ -111,13 +111,16 @@ def assert_responses_and_keys(cluster, expected):
         assert_responses(node, expected["answers"])  # also shows that the repeated requests added nothing
 
 
-def assert_continues(cluster, release, steps):
+def assert_continues(cluster, release, steps, *, is_restored=False):
     """Send the requests of a section `continued` in order. A read is repeated until it shows what is expected."""
 
     def mismatches(step):
         headers = step.get("headers") or release.authorization(step["as"])
         options = {"via": cluster.nodes[-1], "headers": headers, "source": step.get("source", "")}
         response = cluster.request(step["method"], step["path"], body_of(step), **options)
+        if is_restored and response.status == 409 and step["status"] == 202:
+            assert response.body["Objection"] == "MayHaveRun"  # the changelog has this step
+            response = cluster.request(step["method"], f"{step['path']}?includeUnknown=true", body_of(step), **options)
         assert "hides" not in step or step["hides"] not in response.text
         found = differences(step["status"], response.status, "status")
         return found + differences(step["holds"], observed(response, step)) if "holds" in step else found
@@ -334,7 +337,7 @@ def test_released_full_backup_is_recovered_whole(release, name, expected, tmp_pa
         run_to_success(node, expected["new_run_of"])
         cluster.stop()
     with open_archive(archive, tmp_path) as cluster:  # by now, the delays of its runs have ended
-        assert_continues(cluster, release, expected["continued"])
+        assert_continues(cluster, release, expected["continued"], is_restored=True)
 
 
 @pytest.mark.slow

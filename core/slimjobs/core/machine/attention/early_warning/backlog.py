@@ -53,7 +53,7 @@ class Task(msgspec.Struct, frozen=True, order=True, gc=False):
     """Its own id, or that of the unfinished run before it."""
     due: DueTime | None
     """None if no deadline can depend on its success."""
-    exists: bool = True
+    is_enqueued: bool = True
     group: int | None = None
     """The rank of the group of which it is an item."""
     key: str | None = None

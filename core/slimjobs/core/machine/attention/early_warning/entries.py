@@ -108,7 +108,7 @@ class Forecast:
         key = self._keys.get(task.job.name)
         if key is None or task.due is None:
             return None
-        deadline = task.due.deadline if task.exists else deadline_of(key, task.due)
+        deadline = task.due.deadline if task.is_enqueued else deadline_of(key, task.due)
         if deadline is None or deadline - self._backlog.now_ms <= min(MIN_LEAD_MS, (deadline - task.due.at) // 10):
             return None
         return deadline

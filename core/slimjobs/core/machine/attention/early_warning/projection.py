@@ -132,7 +132,7 @@ class Projection:
         self._started_groups[group.rank] = group
         for item in self._held_items.pop(group.rank, ()):
             self._enqueue(item)
-        if not group.exists:
+        if not group.is_enqueued:
             self._unfinished_items[group.rank] = self._enqueue_new(group.job.items, group, group.rank)
         if not self._unfinished_items[group.rank]:
             heappush(self._ends, (self._now, group))

@@ -37,18 +37,20 @@ def prepare(guest: Guest) -> None:
 
 @contextmanager
 def released_package(guest: Guest) -> Iterator[None]:
-    """During the block, the package is that of 0.6.0. Then pip upgrades it to the working tree's wheel."""
+    """During the block, the package is 0.6.0, with its own Hypercorn. Then pip installs the working tree's wheel."""
     if not (guest.shared / "released").exists():
         with tempfile.TemporaryDirectory() as source:
             archive = subprocess.check_output(["git", "archive", "93083be", ":!tests"], cwd=REPOSITORY)
             subprocess.run(["tar", "-xC", source], input=archive, check=True)
             _build_wheel(Path(source), guest.shared / "released")
+        download = ["download", "--no-deps", f"--dest={guest.shared / 'released'}", "hypercorn==0.18.0"]
+        subprocess.run([sys.executable, "-m", "pip", *download], check=True, capture_output=True)
     pip = "/opt/slimjobs/bin/pip install --force-reinstall --no-deps"
     try:
         assert "0.6.0" in guest.sh(f"{pip} /shared/released/*.whl; slimjobs --version")
         yield
     finally:
-        guest.sh(f"{pip} /shared/slimjobs-*.whl; sync")
+        guest.sh(f"{pip} /shared/slimjobs-*.whl hypercorn; sync")
 
 
 def _build_wheel(source: Path, folder: Path) -> None:

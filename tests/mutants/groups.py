@@ -25,7 +25,7 @@ MUTANTS = (
     Mutant(
         "group-retry-repeats-repaired-item",
         "core/node/history/queries/group_retries.py",
-        "if wanted is None or row.seq in wanted:",
+        "if done is None or (state is not PieceState.DONE and row.seq not in done):",
         "if True:",
         (f"{WORK}::test_group_retry_repeats_only_undone_items[/runs/{{}}/retry]",),
     ),

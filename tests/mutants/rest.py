@@ -35,7 +35,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-group-retry-repeats-repaired-item",
         "core/node/history/queries/group_retries.py",
-        "if wanted is None or row.seq in wanted:",
+        "if done is None or (state is not PieceState.DONE and row.seq not in done):",
         "if True:",
         CALLERS,
     ),

@@ -316,7 +316,7 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     first_id: str = ""
     """For the retry of a failure: the id of the run with which its work began. The job gets it as its first id.
 
-    An item leaves it out if that is the run which it repeats. That saves 2 MiB in a retry of 10,000 items.
+    To save memory, an item leaves it out if it equals `retry_of`. Read it with `RunEnqueued.inherited_first_id`.
     """
     is_newest: bool = False
     """For the retry of a run whose age no list has, such as a cancelled one: the check has found no newer input."""

@@ -39,7 +39,7 @@ MIN_INTERVAL_SECONDS: Final = 0.05
 MAX_INTERVAL_SECONDS: Final = 2.0
 RELEASE_INTERVAL_SECONDS: Final = 0.25
 RELEASE_STEP_BYTES: Final = 1 << 20
-"""Near the capacity, free heap is released after so much growth. A large request's garbage could get it refused."""
+"""Near the capacity, free heap is released after this much growth, so that it does not count against new work."""
 
 PROBLEM_SECONDS: Final = 30.0
 """How long a refused request is listed as a problem."""

@@ -97,7 +97,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/decide/schedules/make_up.py",
         "timetable.date_of(instant)",
         "calendar(schedule.plan).date_of(instant)",
-        REPAIRS,
+        ("core/machine/test_make_up.py::test_former_time_must_fit_the_former_plan_and_gets_its_date",),
     ),
     Mutant(
         "moved-day-is-made-up-twice",

@@ -34,7 +34,7 @@ MUTANTS = (
         "core/machine/requests/recent_retries.py",
         "item.retry_of for item in requested.items",
         "item.retry_of for item in ()",
-        (f"{WORK}::test_retry_that_races_with_the_selection_is_noticed[/runs/retry?status=Failed-item]",),
+        (f"{WORK}::test_retry_that_races_with_the_selection_is_noticed",),
     ),
     Mutant(
         "bulk-action-ends-items-before-their-group",

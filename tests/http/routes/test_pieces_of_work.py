@@ -171,11 +171,14 @@ async def test_repeating_a_success_is_new_work(operator):
         *zip(GROUP_RETRIES, ["retry of the item", "item", "group"], strict=True),
         ("/runs/retry?job=letter", "group"),
         ("/runs/retry?job=letter", "item"),
+        ("/runs/retry?job=letter", "group, without an earlier retry"),
     ],
 )
 async def test_retry_that_races_with_the_selection_is_noticed(operator, monkeypatch, target, rival):
     group, ann = await operator.failed_group("ann")
-    runs = {"group": group, "item": ann, "retry of the item": await operator.retry(ann, 1)}
+    runs = {"group, without an earlier retry": group}
+    if rival not in runs:
+        runs = {"group": group, "item": ann, "retry of the item": await operator.retry(ann, 1)}
     command = operator.node.command
 
     async def overtaken(*arguments, **keywords):

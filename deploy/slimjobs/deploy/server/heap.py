@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import gc
 import sys
+from functools import partial
 from typing import Final
 
 import trio
@@ -52,16 +53,17 @@ def guard_bytes(settings: Settings) -> int:
 def memory_budget(settings: Settings) -> MemoryBudget:
     """The budget of `SlimFaas__MaxMemoryBytes`, or else of the node's control group."""
     limit, container = settings.max_memory_bytes, cgroup_limit()
+    budget = partial(MemoryBudget, release=_collect_and_trim, trim=trim_heap)
     if container is None:
-        return MemoryBudget(limit or None, _collect_and_trim)
+        return budget(limit or None)
     sockets = container.directory if container.covers_sockets else None
     if limit is not None:
-        return MemoryBudget(limit or None, _collect_and_trim, sockets)
+        return budget(limit or None, cgroup=sockets)
     for_guard = guard_bytes(settings)
     if sockets is None:
-        return MemoryBudget(container.size, _collect_and_trim, guard_bytes=for_guard)
+        return budget(container.size, guard_bytes=for_guard)
     # A burst of socket buffers can take the whole reserve at any time, so the guard cannot share it.
-    return MemoryBudget(container.size - for_guard, _collect_and_trim, sockets)
+    return budget(container.size - for_guard, cgroup=sockets)
 
 
 async def release_free_memory() -> None:

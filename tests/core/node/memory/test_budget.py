@@ -84,6 +84,27 @@ async def test_measurement_near_the_capacity_releases_free_heap_only_after_growt
     assert budget.measure().free == 5 * MIB
 
 
+async def test_freed_buffers_do_not_add_up_between_two_releases(autojump_clock):
+    """malloc puts each buffer into another hole of the heap, as it does with the pages of a new leader's lists."""
+    freed, peaks, releases = [], [], []
+
+    def release():
+        releases.append(trio.current_time())
+        freed.clear()
+
+    budget = MemoryBudget(RESERVE_BYTES + 40 * MIB, release, trim=freed.clear)
+    budget.used = lambda: 40 * MIB + sum(freed)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(budget.watch, lambda: None)
+        for _ in range(25):
+            await trio.sleep(0.041)
+            freed.append(MIB)
+            peaks.append(sum(freed))
+        nursery.cancel_scope.cancel()
+    assert max(peaks) <= 3 * MIB
+    assert len(releases) <= 5  # these collect garbage, which takes long in a large state
+
+
 async def test_socket_buffers_count_and_connections_are_shed(tmp_path, autojump_clock):
     (tmp_path / "memory.stat").write_text(f"anon 1\nsock {30 * MIB}\nshmem 0\n")
     budget, excess = budget_with(10 * MIB, cgroup=tmp_path), []

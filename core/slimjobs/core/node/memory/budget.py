@@ -92,8 +92,9 @@ def anonymous_bytes() -> int:
 class MemoryBudget:
     """Compares this process's memory with a limit in bytes. Without a limit it allows everything.
 
-    `release` returns free heap to the system. `cgroup` is the directory whose socket buffers count. The HTTP server
-    sets `connections`, which counts the open ones, and `shed`, which closes some to free so many bytes.
+    `trim` returns free heap to the system. `release` collects garbage first, which is slow in a large state.
+    `cgroup` is the directory whose socket buffers count.
+    The HTTP server sets `connections`, which counts the open ones, and `shed`, which closes some to free so many bytes.
     `forwarded` is the reservation of the forwarded requests that wait for the machine's next turn.
     `guard_bytes` is the part of the reserve that the runner's guard process takes.
     """
@@ -104,19 +105,21 @@ class MemoryBudget:
         release: Callable[[], object] = lambda: None,
         cgroup: Path | None = None,
         guard_bytes: int = 0,
+        trim: Callable[[], object] = lambda: None,
     ) -> None:
         self.limit = limit
         self.connections: Callable[[], int] = lambda: 0
         self.shed: Callable[[int], None] = lambda _: None
         self.reservations = Reservations(self)
         self.forwarded = self.reservation(Share.PEER)
-        self._release = release
+        self._release, self._trim = release, trim
         self._cgroup = cgroup
         self._guard_bytes = guard_bytes
         self._socket_bytes = 0
         self._released_at = self._refused_at = -math.inf
         self._most_free = 0
         """The most that was free since the last release."""
+        self._free_after_trim = 0
 
     @property
     def capacity(self) -> int:
@@ -135,10 +138,17 @@ class MemoryBudget:
     def free(self, needed: int = 0) -> int:
         """The bytes left of the capacity; negative above it. Below `needed`, free heap is released first."""
         free = self.capacity - self.used()
-        if free < needed and trio.current_time() >= self._released_at + RELEASE_INTERVAL_SECONDS:
+        if free >= needed:
+            return free
+        if trio.current_time() >= self._released_at + RELEASE_INTERVAL_SECONDS:
             self._release()
             self._released_at = trio.current_time()
-            free = self._most_free = self.capacity - self.used()
+            free = self._most_free = self._free_after_trim = self.capacity - self.used()
+        elif free < self._free_after_trim - RELEASE_STEP_BYTES:
+            # malloc may put each large buffer into another hole of the heap, whose pages stay resident when it is
+            # freed. So work that holds one buffer at a time could take the whole reserve between two releases.
+            self._trim()
+            free = self._free_after_trim = self.capacity - self.used()
         return free
 
     def measure(self) -> MemoryMeasured:

@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from slimjobs.core.node.memory.budget import PROBLEM_SECONDS, RESERVE_BYTES, MemoryBudget, cgroup_limit
+from slimjobs.core.node.memory.reservations import Share
 
 MIB = 1 << 20
 V1, NONE_IN_V1 = "4:memory:/pods/a\n3:cpu,cpuacct:/\n0::/\n", "9223372036854771712"
@@ -82,6 +83,18 @@ async def test_measurement_near_the_capacity_releases_free_heap_only_after_growt
     assert releases == [38 * MIB]
     used.append(37 * MIB)
     assert budget.measure().free == 5 * MIB
+
+
+async def test_buffers_that_a_large_request_has_freed_do_not_count_against_it():
+    used = [20 * MIB]
+    budget = MemoryBudget(RESERVE_BYTES + 40 * MIB, trim=lambda: used.append(33 * MIB))
+    budget.used = lambda: used[-1]
+    with budget.reservation(Share.ROLE) as reservation:
+        assert await reservation.reserve(5 * MIB)
+        used.append(35 * MIB)
+        assert budget.measure().free == 7 * MIB
+    used.append(34 * MIB)
+    assert budget.measure().free == 6 * MIB  # without such a request, a turn of the machine pays for no trim
 
 
 async def test_freed_buffers_do_not_add_up_between_two_releases(autojump_clock):

@@ -41,6 +41,8 @@ RELEASE_INTERVAL_SECONDS: Final = 0.25
 RELEASE_STEP_BYTES: Final = 1 << 20
 """Near the capacity, free heap is released after this much growth, so that it does not count against new work."""
 
+LARGE_WORK_BYTES: Final = 2 << 20
+
 PROBLEM_SECONDS: Final = 30.0
 """How long a refused request is listed as a problem."""
 
@@ -154,6 +156,9 @@ class MemoryBudget:
     def measure(self) -> MemoryMeasured:
         """The measurement by which the machine accepts or refuses new work."""
         free = self.free()
+        if free < RESERVE_BYTES and self.reservations.total > LARGE_WORK_BYTES:
+            self._trim()  # what a large request has freed since the last release must not count against it
+            free = self.free()
         self._most_free = max(self._most_free, free)
         if free < min(RESERVE_BYTES, self._most_free - RELEASE_STEP_BYTES):
             free = self.free(RESERVE_BYTES)

@@ -42,6 +42,7 @@ RELEASE_STEP_BYTES: Final = 1 << 20
 """Near the capacity, free heap is released after this much growth, so that it does not count against new work."""
 
 LARGE_WORK_BYTES: Final = 2 << 20
+"""Near the capacity, each measurement trims the heap first while more than this is reserved."""
 
 PROBLEM_SECONDS: Final = 30.0
 """How long a refused request is listed as a problem."""
@@ -122,6 +123,7 @@ class MemoryBudget:
         self._most_free = 0
         """The most that was free since the last release."""
         self._free_after_trim = 0
+        """What was free after `free` last trimmed or released the heap."""
 
     @property
     def capacity(self) -> int:
